@@ -1,5 +1,6 @@
 //! The authenticated identity.
 
+mod certificate;
 mod client;
 mod merge;
 mod proof;
@@ -8,6 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::certificate::CertificateProof;
 pub use self::client::{Client, ClientStore};
 pub use self::proof::{OpaqueToken, Proof, TokenProof};
 use crate::claim::{Claims, ValueError};

@@ -44,15 +44,15 @@ pub use self::authorizer::{
     ROUTE_KEY, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
-    CertificateNames, CertificateSettings, CertificateSource, Certificates, Fingerprint, NameKind,
-    NamePart, TrustedNameError, XfccElement, XfccKey,
+    CertificateField, CertificateNames, CertificateSettings, CertificateSource, Certificates,
+    Fingerprint, NameKind, NamePart, TrustedNameError, XfccElement, XfccKey, encode_certificate,
 };
 pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{
-    Client, ClientStore, Identity, IdentityField, KeyQuota, OpaqueToken, Proof, QuotaOverride,
-    TokenProof, UnusableClaim,
+    CertificateProof, Client, ClientStore, Identity, IdentityField, KeyQuota, OpaqueToken, Proof,
+    QuotaOverride, TokenProof, UnusableClaim,
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{

@@ -24,6 +24,8 @@ pub struct Downstream {
     pub principal: Option<Arc<str>>,
     /// The SHA-256 fingerprint of that certificate, with its names if it has several.
     pub certificate: Option<Arc<str>>,
+    /// That certificate in base64, for the routes that need all of it.
+    pub whole_certificate: Option<Arc<str>>,
     /// The hosts that the client may request; `None` means all.
     pub names: Option<CertificateHosts>,
     /// Proxies whose requests say whom they come from, on the address that it connected to;

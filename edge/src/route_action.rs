@@ -191,7 +191,10 @@ impl<D: Decide> Edge<D> {
             headers,
             client: ctx.client,
             principal: ctx.downstream.principal.as_deref(),
-            certificate: ctx.downstream.certificate.as_deref(),
+            certificate: match ctx.route.needs_certificate {
+                true => ctx.downstream.whole_certificate.as_deref(),
+                false => ctx.downstream.certificate.as_deref(),
+            },
             trace,
             admission,
         };

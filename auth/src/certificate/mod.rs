@@ -6,6 +6,7 @@
 
 #[cfg(test)]
 mod certificate_tests;
+mod field;
 mod fingerprint;
 mod names;
 #[cfg(test)]
@@ -17,13 +18,17 @@ mod xfcc;
 use std::str;
 use std::sync::Arc;
 
+pub use self::field::{CertificateField, encode_certificate};
 pub use self::fingerprint::Fingerprint;
 pub use self::names::{CertificateNames, NameKind};
 use self::trusted_name::TrustedName;
 pub use self::trusted_name::TrustedNameError;
 pub use self::xfcc::{XfccElement, XfccKey};
 use crate::reasons;
-use crate::{AuthRequest, AuthnOutcome, AuthnResult, CredentialError, Headers, Identity};
+use crate::{
+    AuthRequest, AuthnOutcome, AuthnResult, CertificateProof, CredentialError, Headers, Identity,
+    Proof,
+};
 
 /// Bytes of the name that a certificate is for: no SPIFFE ID is longer.
 const NAME_BYTES_MAX: usize = 2_048;
@@ -190,7 +195,7 @@ impl Certificates {
                 if is_pem && reported().poses_as(principal) {
                     return Err(CredentialError::Refused(reasons::CERTIFICATE_NOT_TRUSTED));
                 }
-                return self.select(principal, &reported).map(Some);
+                return self.select(request, principal, &reported).map(Some);
             }
             (CertificateSource::Principal, None) => return Ok(None),
             (CertificateSource::ForwardAuth, None) => reported(),
@@ -200,7 +205,7 @@ impl Certificates {
                 let element = XfccElement::parse_last(header_text(line)?)?.unwrap_or_default();
                 let names = || CertificateNames::from_xfcc(&element);
                 if let Some(principal) = element.principal() {
-                    return self.select(principal, &names).map(Some);
+                    return self.select(request, principal, &names).map(Some);
                 }
                 // An element without a name is what Envoy writes of a client without a certificate.
                 names()
@@ -216,12 +221,13 @@ impl Certificates {
             }
         };
         let Some(principal) = names.principal() else { return Ok(None) };
-        self.select(principal, &|| names.clone()).map(Some)
+        self.select(request, principal, &|| names.clone()).map(Some)
     }
 
     /// The identity of the principal if that is listed literally, else of the first trusted name.
     fn select(
         &self,
+        request: &AuthRequest<'_>,
         principal: &str,
         names: &dyn Fn() -> CertificateNames,
     ) -> Result<AuthnOutcome, CredentialError> {
@@ -233,19 +239,29 @@ impl Certificates {
             return Err(CredentialError::Malformed(reasons::CERTIFICATE_NAME_CONTROL));
         }
         if let Some(rest) = self.trusted.iter().find_map(|it| it.literal_rest(principal)) {
-            return Ok(self.accept(principal, rest));
+            return Ok(self.accept(request, principal, rest));
         }
         let names = names();
         for name in names.by_preference().chain((!names.poses_as(principal)).then_some(principal)) {
             let name = NameKind::of(name).normalize(name);
             if let Some(rest) = self.trusted.iter().find_map(|it| it.rest(&name)) {
-                return Ok(AuthnOutcome { is_indirect: true, ..self.accept(&name, rest) });
+                return Ok(AuthnOutcome { is_indirect: true, ..self.accept(request, &name, rest) });
             }
         }
         Err(CredentialError::Refused(reasons::CERTIFICATE_NOT_TRUSTED))
     }
 
-    fn accept(&self, name: &str, rest: &str) -> AuthnOutcome {
+    fn proof(&self, request: &AuthRequest<'_>, name: &str) -> CertificateProof {
+        let report = match self.header() {
+            Some(header) => request.headers.all(header).last().and_then(|it| header_text(it).ok()),
+            None => request.certificate.filter(|it| it.len() <= HEADER_BYTES_MAX),
+        };
+        let report = report.unwrap_or_default().trim();
+        let is_xfcc = self.header().map_or_else(|| fingerprint::is_xfcc(report), |it| it == XFCC);
+        CertificateProof::new(name, report, is_xfcc)
+    }
+
+    fn accept(&self, request: &AuthRequest<'_>, name: &str, rest: &str) -> AuthnOutcome {
         let part = |part| match part {
             NamePart::Nothing => None,
             NamePart::Whole => Some(name.into()),
@@ -256,6 +272,7 @@ impl Certificates {
             user: part(self.settings.user),
             client: part(self.settings.client),
             tier: self.settings.tier.clone(),
+            proof: Proof::Certificate(self.proof(request, name)),
             ..Identity::default()
         };
         AuthnOutcome::new(AuthnResult::Verified(Arc::new(identity)))

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tollgate_core::time::Wall;
 
-use super::Identity;
+use super::{CertificateProof, Identity};
 
 /// Credentials that are read of one encoded proof; more than any requirement combines.
 const PARTS_MAX: usize = 64;
@@ -18,9 +18,11 @@ const PARTS_MAX: usize = 64;
 /// The credentials behind an identity.
 #[derive(Clone, Debug, Default)]
 pub enum Proof {
-    /// Nothing that a record revokes, such as a certificate.
+    /// Nothing that a record revokes.
     #[default]
     None,
+    /// A client certificate, which no record revokes either.
+    Certificate(CertificateProof),
     /// The API key [`Identity::key`], with the secret of this [tag](crate::SecretHash::tag).
     Key(u64),
     /// A JWT or an opaque token.
@@ -80,6 +82,7 @@ impl PartialEq for Proof {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::None, Self::None) => true,
+            (Self::Certificate(own), Self::Certificate(other)) => own == other,
             (Self::Key(own), Self::Key(other)) => own == other,
             (
                 Self::Token(own) | Self::Opaque(own, _),

@@ -59,8 +59,9 @@ pub enum HeaderError {
     /// Unknown value source.
     #[error(
         "unknown identity value `{0}`: expected `identity.user`, `identity.email`, \
-         `identity.roles`, `identity.client`, `identity.tier`, `identity.provider`, `claims.NAME` \
-         or `claims[\"NAME\"]`"
+         `identity.roles`, `identity.client`, `identity.tier`, `identity.provider`, \
+         `identity.scopes`, `identity.key_id`, `identity.certificate` (or its `.name`, `.subject` \
+         or `.fingerprint`), `claims.NAME` or `claims[\"NAME\"]`"
     )]
     Source(String),
     /// An upstream could not tell them apart.

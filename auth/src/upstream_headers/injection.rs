@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::escape::{join, sanitize};
 use super::header_name::{self, HeaderError};
-use crate::{Identity, claim};
+use crate::{CertificateField, Identity, claim};
 
 /// A header injected into upstream requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +30,12 @@ pub enum HeaderSource {
     Tier,
     /// `identity.provider`
     Provider,
+    /// `identity.scopes`, written as the roles are.
+    Scopes,
+    /// `identity.key_id`: an API key's ID, which is no secret.
+    KeyId,
+    /// `identity.certificate` and its fields.
+    Certificate(CertificateField),
     /// The path of a claim, such as `claims.org.id`. A list of scalars has commas between them, and
     /// other lists and objects are JSON.
     Claim(Box<str>),
@@ -50,9 +56,20 @@ impl HeaderSource {
             "identity.client" => Self::Client,
             "identity.tier" => Self::Tier,
             "identity.provider" => Self::Provider,
+            "identity.scopes" => Self::Scopes,
+            "identity.key_id" => Self::KeyId,
+            "identity.certificate" => Self::Certificate(CertificateField::Whole),
+            "identity.certificate.name" => Self::Certificate(CertificateField::Name),
+            "identity.certificate.subject" => Self::Certificate(CertificateField::Subject),
+            "identity.certificate.fingerprint" => Self::Certificate(CertificateField::Fingerprint),
             _ if claim::is_prefixed(text) => Self::Claim(text.into()),
             _ => return Err(HeaderError::Source(text.to_owned())),
         })
+    }
+
+    /// Whether the value needs more of a client certificate than its names and fingerprint.
+    pub const fn needs_certificate(&self) -> bool {
+        matches!(self, Self::Certificate(CertificateField::Subject | CertificateField::Whole))
     }
 }
 
@@ -109,8 +126,17 @@ impl HeaderSource {
         Some(value).filter(|value| !value.is_empty())
     }
 
-    /// Why a claim gives no value; `None` if it gives one or this is no claim.
+    /// Why a claim or a certificate gives no value; `None` if it gives one or this is neither.
     pub(crate) fn explain_absence(&self, identity: &Identity) -> Option<String> {
+        if let Self::Certificate(field) = self
+            && field.read(identity).is_none()
+        {
+            let cause = match CertificateField::Name.read(identity) {
+                Some(_) => "the proxy did not report the whole client certificate",
+                None => "no `certificate` provider authenticated the request",
+            };
+            return Some(cause.to_owned());
+        }
         let Self::Claim(path) = self else { return None };
         Some(match claim_at(identity, path) {
             _ if self.plain(identity).is_some() => return None,
@@ -129,15 +155,21 @@ impl HeaderSource {
             Self::Tier => identity.tier.as_deref()?,
             Self::Provider => &*identity.provider,
             Self::Text(fixed) => fixed,
-            Self::Roles => {
-                return Some(SourceValue::List(
-                    identity.roles.iter().map(|role| (&**role).into()).collect(),
-                ));
-            }
+            Self::KeyId => identity
+                .key
+                .as_deref()
+                .or_else(|| identity.parts().find_map(|it| it.key.as_deref()))?,
+            Self::Roles => return Some(list(&identity.roles)),
+            Self::Scopes => return Some(list(&identity.scopes)),
+            Self::Certificate(field) => return field.read(identity).map(SourceValue::One),
             Self::Claim(path) => return claim_value(claim_at(identity, path)?),
         };
         Some(SourceValue::One(text.into()))
     }
+}
+
+fn list(texts: &[Box<str>]) -> SourceValue<'_> {
+    SourceValue::List(texts.iter().map(|text| (&**text).into()).collect())
 }
 
 fn claim_at<'a>(identity: &'a Identity, path: &str) -> Option<&'a Value> {

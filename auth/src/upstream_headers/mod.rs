@@ -122,6 +122,11 @@ impl HeaderPolicy {
         self.injections.iter().map(Injection::name)
     }
 
+    /// Whether [`HeaderSource::needs_certificate`] holds for any header.
+    pub fn needs_certificate(&self) -> bool {
+        self.injections.iter().any(|injection| injection.source().needs_certificate())
+    }
+
     /// The mutations for `identity`, given the request headers that the proxy exposes and the
     /// lower-case names of credential headers to strip.
     pub fn mutations<'a>(

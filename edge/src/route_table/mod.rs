@@ -117,6 +117,8 @@ pub struct Route {
     pub compression: Option<Box<Compression>>,
     /// The identity attributes that its templates use.
     pub identity: Box<[Arc<str>]>,
+    /// Whether its decision needs the client's whole certificate.
+    pub needs_certificate: bool,
     /// What shared caches must know about its responses.
     pub caching: CachePolicy,
     /// The edge's part in its limits, if it has one.

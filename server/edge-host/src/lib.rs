@@ -25,7 +25,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use http::HeaderMap;
 use ipnet::IpNet;
-use tollgate_auth::{CertificateNames, Fingerprint};
+use tollgate_auth::{CertificateNames, Fingerprint, encode_certificate};
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
 use tollgate_edge::{
     AcmeChallenges, CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings,
@@ -268,6 +268,7 @@ impl Serve for EdgeHandler {
                 is_secure,
                 principal: principal.flatten(),
                 certificate,
+                whole_certificate: io.peer_der().map(|der| encode_certificate(der).into()),
                 names,
                 handle: own,
                 ..client.clone()

@@ -3,12 +3,17 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use ::http::Method;
+use ::http::{HeaderMap, HeaderValue, Method};
 use anyhow::ensure;
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use tempfile::TempDir;
 use tollgate_tests::certificates::{IssuedCert, SanType, TestCa};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::Upstream;
 
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
@@ -27,6 +32,10 @@ async fn start(ca: &TestCa) -> anyhow::Result<Tollgate> {
 }
 
 async fn start_with(ca: &TestCa, crl: &str) -> anyhow::Result<Tollgate> {
+    start_node(ca, crl, SECTIONS).await
+}
+
+async fn start_node(ca: &TestCa, crl: &str, sections: &str) -> anyhow::Result<Tollgate> {
     let server = ca.issue("edge")?;
     let node = Tollgate::builder()
         .file("edge.crt", &server.cert)
@@ -34,7 +43,10 @@ async fn start_with(ca: &TestCa, crl: &str) -> anyhow::Result<Tollgate> {
         .file("ca.crt", &ca.pem())
         .file("ca.crl", &ca.crl(&[])?)
         .edge(&format!("tls: {{cert: edge.crt, key: edge.key, client_ca: ca.crt, {crl}}}"));
-    node.sections(SECTIONS).start().await
+    node.http("forward_auth: {proxies: [127.0.0.1], certificate_header: x-tls}")
+        .sections(sections)
+        .start()
+        .await
 }
 
 async fn status(
@@ -49,18 +61,82 @@ async fn status(
     Ok(response.status.as_u16())
 }
 
-#[tokio::test]
-async fn edges_find_the_trusted_name() -> anyhow::Result<()> {
-    let ca = TestCa::new()?;
-    let node = start(&ca).await?;
-    let dir = config_dir_with(node.decide_addr(), SECTIONS)?;
+async fn start_edge(node: &Tollgate, sections: &str) -> anyhow::Result<(StandaloneEdge, TempDir)> {
+    let dir = config_dir_with(node.decide_addr(), sections)?;
     let file = dir.path().join("edge.yaml");
     let tls = format!(
         "tls: {{cert: '{0}/edge.crt', key: '{0}/edge.key', client_ca: '{0}/ca.crt'}}, decision_service",
         node.dir().display()
     );
     fs::write(&file, fs::read_to_string(&file)?.replace("decision_service", &tls))?;
-    let standalone = StandaloneEdge::start(&dir, &[]).await?;
+    Ok((StandaloneEdge::start(&dir, &[]).await?, dir))
+}
+
+const SOURCES: &str = "providers:
+  direct: {certificate: {trust: [web.test], from: forward_auth}}
+  proxied: {certificate: {trust: [web.test], from: x-forwarded-client-cert, proxies: [192.0.2.1]}}
+authorization:
+  headers:
+    x-whole: identity.certificate
+    x-name: identity.certificate.name
+    x-subject: identity.certificate.subject
+    x-hash: identity.certificate.fingerprint
+routes:
+  - {id: direct, auth: direct, upstream: api}
+  - {id: proxied, match: {path: /proxied}, auth: proxied}
+  - {id: open, match: {path: /open}, auth: none, upstream: api}
+upstreams:
+";
+
+#[tokio::test]
+async fn upstreams_get_the_accepted_certificate() -> anyhow::Result<()> {
+    let (ca, api) = (TestCa::new()?, Upstream::start().await?);
+    let sections = format!("{SOURCES}  api: {{endpoints: ['{}']}}\n", api.address());
+    let node = start_node(&ca, "", &sections).await?;
+    let (standalone, _dir) = start_edge(&node, &sections).await?;
+    let names = [SanType::DnsName("other".try_into()?), SanType::DnsName("web.test".try_into()?)];
+    let client = ca.issue_as(&names, "device-1", false)?;
+    let whole: String = client.cert.lines().filter(|line| !line.starts_with('-')).collect();
+    let hash = digest(&SHA256, &STANDARD.decode(&whole)?);
+    let hash = hash.as_ref().iter().map(|it| format!("{it:02x}")).collect::<Vec<_>>().concat();
+    let expected = [&*whole, "web.test", "CN=device-1", &hash];
+    let forged = ["x-whole", "x-name", "x-subject", "x-hash"].map(|name| (name, "forged"));
+    let found = |all: &HeaderMap| {
+        forged.map(|(name, _)| all.get(name).cloned().unwrap_or(HeaderValue::from_static("")))
+    };
+    for edge in [node.edge_addr()?, standalone.address] {
+        for (path, expected) in [("/", expected), ("/open", [""; 4])] {
+            let stream = ca.connect_as(edge, "edge", Some(&client), &[]).await?;
+            http::send_over(stream, edge, Method::GET, path, &forged, Bytes::new()).await?;
+            assert_eq!(found(&api.take_last()?.headers), expected, "{path}");
+        }
+    }
+    // The client has written the first element.
+    let other = ca.issue("web.test")?.cert.replace('\n', "%0A");
+    let xfcc = |last: &str| format!("Cert=\"{other}\",{last}");
+    for (path, value, expected) in [
+        ("/", whole.clone(), expected),
+        ("/proxied", xfcc(&format!("Cert=\"{whole}\"")), expected),
+        ("/proxied", xfcc("DNS=web.test"), ["", "web.test", "", ""]),
+    ] {
+        let headers = [
+            ("x-forwarded-method", "GET"),
+            ("x-forwarded-host", "a"),
+            ("x-forwarded-uri", path),
+            ("x-forwarded-for", "192.0.2.1"),
+            (if path == "/" { "x-tls" } else { "x-forwarded-client-cert" }, &value),
+        ];
+        let response = http::get(node.http_addr(), "/auth/forward", &headers).await?;
+        assert_eq!(found(&response.headers), expected, "{response:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn edges_find_the_trusted_name() -> anyhow::Result<()> {
+    let ca = TestCa::new()?;
+    let node = start(&ca).await?;
+    let (standalone, _dir) = start_edge(&node, SECTIONS).await?;
     let uri = SanType::URI("spiffe://prod/a".try_into()?);
     for (names, user) in [
         (vec![SanType::DnsName("other".try_into()?), uri.clone()], "spiffe://prod/a"),

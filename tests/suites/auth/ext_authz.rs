@@ -193,6 +193,24 @@ async fn route_from_envoy_overrides_path() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn listed_sources_become_metadata() -> anyhow::Result<()> {
+    for binary in envoy::all_or_skip("auth::ext_authz::listed_sources_become_metadata")? {
+        let field = |key| format!("%DYNAMIC_METADATA(envoy.filters.http.ext_authz:{key})%");
+        let route = Route::new("/orders")
+            .context("tollgate.identity", "identity.scopes, claims.org.id,identity.age")
+            .response_header("x-found", &["identity.scopes", "claims.org.id"].map(field).join(" "))
+            .response_header("x-error", &field("identity_error"));
+        let fixture = AuthzFixture::start(&binary, |bootstrap, _| bootstrap.route(route)).await?;
+        let ann = fixture.bearer("ann", &json!({"scope": "read write", "org": {"id": 7}}))?;
+        let response =
+            http::get(fixture.envoy.address(), "/orders/1", &[("authorization", &ann)]).await?;
+        assert_eq!(response.header("x-found"), Some("read,write 7"));
+        ensure!(response.header("x-error").is_some_and(|it| it.contains("`identity.age`")));
+    }
+    Ok(())
+}
+
 /// The service is down, so its failure mode applies.
 #[tokio::test]
 async fn outage_applies_envoy_failure_mode() -> anyhow::Result<()> {

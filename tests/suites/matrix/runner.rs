@@ -141,6 +141,13 @@ impl<'a> Runner<'a> {
         let received = self.deployment.upstream.received();
         let mut seen = request.send(self.deployment, turn).await?;
         seen["forwarded"] = (self.deployment.upstream.received() > received).into();
+        if kind == Kind::Agent {
+            // Its proxy would copy them from the response.
+            seen["upstream"] = seen.clone();
+        } else if let Ok(head) = self.deployment.upstream.take_last() {
+            let headers = head.headers.iter().map(|(name, it)| (name.as_str(), it.to_str().ok()));
+            seen["upstream"] = headers.collect();
+        }
         if !self.differences.lacks(kind, "log") {
             let mut fields = expected["log"].take();
             merge(&mut fields, &pick(&expected, &["status", "reason"]));

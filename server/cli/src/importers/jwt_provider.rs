@@ -10,7 +10,8 @@ const UNSUPPORTED: [(&str, &str); 6] = [
     ("forward_payload_header", "use `authorization.headers` to forward claims as headers"),
     (
         "payload_in_metadata",
-        "ext_authz returns the user, client, tier and route as dynamic metadata",
+        "ext_authz returns the user, client, tier and route as dynamic metadata, and the claims \
+         that the context extension `tollgate.identity` lists",
     ),
     ("header_in_metadata", "Tollgate has no equivalent setting"),
     (

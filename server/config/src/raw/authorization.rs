@@ -21,9 +21,10 @@ pub(crate) struct RawAuthorization {
     /// identity.roles, x-client-id: identity.client, x-client-tier: identity.tier}`.
     ///
     /// A source is `identity.user`, `identity.email`, `identity.roles`, `identity.client`,
-    /// `identity.tier`, `identity.provider`, or a claim such as `claims.org.id` or
-    /// `claims["https://example.com/roles"]`. Characters outside printable ASCII are
-    /// percent-encoded. A header whose value exceeds 4096 bytes is omitted.
+    /// `identity.tier`, `identity.provider`, `identity.scopes`, `identity.key_id`,
+    /// `identity.certificate` (or its `.name`, `.subject` or `.fingerprint`), or a claim such
+    /// as `claims.org.id` or `claims["https://example.com/roles"]`. Characters outside printable
+    /// ASCII are percent-encoded. A header whose value exceeds 4096 bytes is omitted.
     pub(crate) headers: BTreeMap<String, String>,
     /// Additional headers that clients cannot send to upstreams. A trailing `*` matches any suffix.
     /// Default: `[x-auth-*]`.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_auth::{
-    BODY_KEY, FORM_METHODS_KEY, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Rule, RuleTable,
+    BODY_KEY, FORM_METHODS_KEY, HeaderSource, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Rule,
+    RuleTable,
 };
 use tollgate_core::route::{Match, Routes};
 use tollgate_edge::{
@@ -68,6 +69,9 @@ pub(super) fn validate(
         }
         if let Some((_, rule)) = first {
             drop_identity_edits(&field, route, &mut one, rule.header_policy.reserved());
+            let mut sources = one.identity.iter().filter_map(|name| HeaderSource::parse(name).ok());
+            one.needs_certificate =
+                rule.header_policy.needs_certificate() || sources.any(|it| it.needs_certificate());
             one.admission = admission(&rule.limits, before_auth, refunds, &raw.listeners.edge);
             let reads_forms = raw.authorization.form_methods && route.has_action();
             if reads_forms && rules.is_open_to_forms(&route.id) {

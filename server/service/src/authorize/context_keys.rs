@@ -14,7 +14,7 @@ pub const ROUTES_VERSION_KEY: &str = "tollgate.routes_version";
 /// The context key for the route's [`basic`](tollgate_config::RouteDigests::basic) digest.
 pub const ROUTE_DIGEST_KEY: &str = "tollgate.route_digest";
 
-/// The context key for the comma-separated identity fields that the edge needs; each is returned in
+/// The context key for the comma-separated identity fields that a proxy needs; each is returned in
 /// `dynamic_metadata`. A field whose name has a comma gets a key of its own, `tollgate.identity:NAME`.
 pub const IDENTITY_KEY: &str = "tollgate.identity";
 

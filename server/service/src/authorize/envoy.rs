@@ -174,10 +174,21 @@ fn metadata<'a>(
         }
         let names = request.context.iter().flat_map(|(key, names)| {
             let suffix = key.strip_prefix(IDENTITY_KEY);
-            let listed = suffix.filter(|suffix| suffix.is_empty()).map(|_| names.split(','));
+            let listed = suffix
+                .filter(|suffix| suffix.is_empty())
+                .map(|_| names.split(',').map(str::trim_start));
             listed.into_iter().flatten().chain(suffix.and_then(|name| name.strip_prefix(':')))
         });
-        fields.extend(identity_values(names, identity).map(|(name, value)| (name, value.into())));
+        let mut unknown = None;
+        for name in names.filter(|name| !name.is_empty()) {
+            match HeaderSource::parse(name) {
+                Ok(source) => {
+                    fields.extend(source.plain(identity).map(|it| (name, it.into_owned().into())))
+                }
+                Err(error) => unknown = Some(error),
+            }
+        }
+        fields.extend(unknown.map(|error| ("identity_error", error.to_string().into())));
     }
     fields
 }
