@@ -38,14 +38,51 @@ pub struct CustomResponse {
     pub body: Box<str>,
     /// The body's media type.
     pub content_type: Box<str>,
+    /// Whether the message or the body contains [`Self::RETRY_AFTER`].
+    pub names_retry_after: bool,
 }
 
 impl CustomResponse {
+    /// The only placeholder of a limit's message and body. Other braces are text.
+    pub const RETRY_AFTER: &str = "{retry_after}";
+
+    /// Bytes of a body that nginx can pass on. It gets the body in a header, and by default has
+    /// 4 KiB for all headers.
+    pub const BODY_BYTES_MAX: usize = 2 << 10;
+
     /// The usual JSON error of `kind`, with another message.
     pub fn new(kind: DenialKind, message: &str) -> Self {
         let (code, quoted) = (kind.code(), serde_json::Value::from(message));
         let body = format!(r#"{{"error":"{code}","message":{quoted}}}"#).into();
-        Self { status: kind.status(), message: message.into(), body, content_type: JSON.into() }
+        Self {
+            status: kind.status(),
+            message: message.into(),
+            body,
+            content_type: JSON.into(),
+            names_retry_after: false,
+        }
+    }
+
+    /// A limit's response with its wait. If no wait helps, the usual message replaces one that
+    /// promises a time, and a body gets `null`.
+    #[must_use]
+    pub fn with_retry_after(&self, seconds: Option<&str>) -> Self {
+        let kind = DenialKind::Limited;
+        let fill = |text: &str| text.replace(Self::RETRY_AFTER, seconds.unwrap_or("null")).into();
+        let mut filled = Self {
+            status: self.status,
+            message: fill(&self.message),
+            body: fill(&self.body),
+            content_type: self.content_type.clone(),
+            names_retry_after: false,
+        };
+        if seconds.is_none() && filled.message != self.message {
+            filled.message = kind.message().into();
+            if self.body == Self::new(kind, &self.message).body {
+                filled.body = kind.texts().1.into();
+            }
+        }
+        filled
     }
 }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ACCEPT_ENCODING, CONTENT_TYPE, IF_NONE_MATCH};
+use http::header::{ACCEPT_ENCODING, CONTENT_TYPE, IF_NONE_MATCH, RETRY_AFTER};
 use http::{HeaderMap, Method, Response, StatusCode};
 use http_body::Body as _;
 use tollgate_core::response::UsageFormat;
@@ -319,7 +319,8 @@ impl<D: Decide> Edge<D> {
         let encoding = Encoding::from_headers(&head.headers);
         let read = self.buffers.read(&mut body, BODY_MAX, BODY_TIMEOUT).await;
         let read = read.and_then(|buffered| decompress(buffered, encoding?, BODY_MAX));
-        let error = error_vars(status, read.as_ref().map_or(b"", |buffered| &buffered.bytes));
+        let retry_after = head.headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok());
+        let error = error_vars(status, read.as_ref().map_or(b"", |it| &it.bytes), retry_after);
         let vars = TemplateVars { error: Some(&error), ..TemplateVars::new(ctx) };
         describe_edited(&mut head.headers, false);
         let text = format.render(&vars, &mut head.headers);

@@ -163,14 +163,17 @@ impl Form {
     }
 }
 
-/// A string. A leg's value, an error's status and its body keep their types where they stand alone.
+/// A string. A leg's value, an error's numbers and its body keep their types where they stand alone.
 fn render_string(template: &TextTemplate, vars: &TemplateVars<'_>, escape: Escape) -> String {
     if let [piece @ Piece::Leg { .. }] = template.pieces() {
         return piece.leg_json(vars).unwrap_or_else(|| "null".to_owned());
     }
     let value: Option<String> = values(template, vars, escape).collect();
     match (template.pieces(), value) {
-        ([Piece::ErrorField(ErrorField::Status | ErrorField::Body)], Some(typed)) => typed,
+        (
+            [Piece::ErrorField(ErrorField::Status | ErrorField::Body | ErrorField::RetryAfter)],
+            Some(typed),
+        ) => typed,
         (_, value) => value.map_or_else(|| "null".to_owned(), |text| quote(&text)),
     }
 }
@@ -209,6 +212,6 @@ const fn is_foreign_text(piece: &Piece) -> bool {
             | Piece::Builtin(
                 Builtin::ClientIp | Builtin::RequestId | Builtin::Route | Builtin::Scheme
             )
-            | Piece::ErrorField(ErrorField::Status | ErrorField::Reason)
+            | Piece::ErrorField(ErrorField::Status | ErrorField::Reason | ErrorField::RetryAfter)
     )
 }

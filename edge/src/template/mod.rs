@@ -76,14 +76,16 @@ pub(crate) enum ErrorField {
     Error,
     Message,
     Body,
+    RetryAfter,
 }
 
-const ERROR_FIELDS: [(&str, ErrorField); 5] = [
+const ERROR_FIELDS: [(&str, ErrorField); 6] = [
     ("status", ErrorField::Status),
     ("reason", ErrorField::Reason),
     ("error", ErrorField::Error),
     ("message", ErrorField::Message),
     ("body", ErrorField::Body),
+    ("retry_after", ErrorField::RetryAfter),
 ];
 
 /// Where a template is used, which determines its variables.
@@ -217,6 +219,8 @@ pub(crate) struct ErrorVars {
     pub(crate) message: String,
     /// The original body, if it is JSON.
     pub(crate) body: String,
+    /// The seconds in `Retry-After`.
+    pub(crate) retry_after: Option<u64>,
 }
 
 impl<'a> TemplateVars<'a> {
@@ -300,6 +304,7 @@ impl Piece {
                     ErrorField::Error => Cow::Borrowed(&error.error),
                     ErrorField::Message => Cow::Borrowed(&error.message),
                     ErrorField::Body => Cow::Borrowed(&error.body),
+                    ErrorField::RetryAfter => error.retry_after?.to_string().into(),
                 }
             }
         })

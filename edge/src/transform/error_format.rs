@@ -78,7 +78,7 @@ fn charset(content_type: &HeaderValue) -> Option<String> {
 }
 
 /// Takes `error` and `message` from the body, or else derives them from the status.
-pub(crate) fn error_vars(status: StatusCode, body: &[u8]) -> ErrorVars {
+pub(crate) fn error_vars(status: StatusCode, body: &[u8], retry_after: Option<&str>) -> ErrorVars {
     let text = str::from_utf8(body).unwrap_or_default();
     let json = Json::parse(text).ok();
     let field = |name: &str| {
@@ -88,6 +88,7 @@ pub(crate) fn error_vars(status: StatusCode, body: &[u8]) -> ErrorVars {
     let reason = status.canonical_reason().unwrap_or("Error");
     ErrorVars {
         status,
+        retry_after: retry_after.and_then(|seconds| seconds.parse().ok()),
         error: field("error")
             .unwrap_or_else(|| reason.to_ascii_lowercase().replace([' ', '-'], "_")),
         message: field("message").unwrap_or_else(|| reason.to_owned()),
@@ -103,7 +104,7 @@ mod tests {
     fn error_fields_fall_back_to_status() {
         let parse = |status, body: &str| {
             let status = StatusCode::from_u16(status).unwrap();
-            let ErrorVars { error, message, body, .. } = error_vars(status, body.as_bytes());
+            let ErrorVars { error, message, body, .. } = error_vars(status, body.as_bytes(), None);
             [error, message, body]
         };
         let own = r#"{"error":"limit","message":"wait"}"#;

@@ -74,7 +74,7 @@ async fn start_edge(node: &Tollgate, sections: &str) -> anyhow::Result<(Standalo
 
 const SOURCES: &str = "providers:
   direct: {certificate: {trust: [web.test], from: forward_auth}}
-  proxied: {certificate: {trust: [web.test], from: x-forwarded-client-cert, proxies: [192.0.2.1]}}
+  proxied: {certificate: {trust: [web.test], from: xfcc, proxies: [192.0.2.1]}}
 authorization:
   headers:
     x-whole: identity.certificate

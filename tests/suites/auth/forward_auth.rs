@@ -4,19 +4,66 @@
 
 use anyhow::ensure;
 use serde_json::json;
+use tollgate_tests::http;
 use tollgate_tests::issuer::Issuer;
 use tollgate_tests::proxy::{Kind, Proxy};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
-use crate::auth::fixture::{node, single_header};
+use crate::auth::fixture::{node_with, single_header};
 use crate::auth::proxy_configs::{ConfigureFn, ProxyAddresses, caddy, haproxy, nginx, traefik};
+
+const PAGE: &str = "  - id: page
+    match: {path: /page/:id}
+    auth: corp
+    error_format: {content_type: text/html, body: '<p>{status} {:id} {client_ip}'}
+";
+
+async fn expect_error_page(proxy: &Proxy, kind: Kind) -> anyhow::Result<()> {
+    let response = proxy.get("/page/%3Cb%3E", &[]).await?;
+    assert_eq!((response.status.as_u16(), &*response.text()), (401, "<p>401 &lt;b&gt; 127.0.0.1"));
+    for (name, value) in [
+        ("content-type", "text/html; charset=utf-8"),
+        ("x-content-type-options", "nosniff"),
+        ("cache-control", "private"),
+        ("www-authenticate", "Bearer"),
+    ] {
+        ensure!(response.headers.get_all(name).iter().eq([value]), "{name}: {response:?}");
+    }
+    let long = proxy.get(&format!("/page/{}", "a".repeat(4_000)), &[]).await?;
+    assert_eq!((long.status.as_u16(), long.text().starts_with("<p>")), (401, kind != Kind::Nginx));
+    Ok(())
+}
+
+#[tokio::test]
+async fn setup_mistakes_name_the_header() -> anyhow::Result<()> {
+    let node = Tollgate::builder().http("forward_auth: {proxies: [127.0.0.1]}");
+    let node =
+        node.sections("routes: [{id: a, auth: none, allow_from: [192.0.2.1]}]").start().await?;
+    let valid = [
+        ("x-forwarded-method", "GET"),
+        ("x-forwarded-host", "a"),
+        ("x-forwarded-uri", "/"),
+        ("x-forwarded-for", "192.0.2.1"),
+    ];
+    for (name, _) in valid {
+        // Any text can be a method.
+        for lines in (0..3).filter(|lines| (name, *lines) != ("x-forwarded-method", 1)) {
+            let mut headers = vec![(name, "http://a/"); lines];
+            headers.extend(valid.iter().filter(|(other, _)| *other != name));
+            let response = http::get(node.http_addr(), "/auth/forward", &headers).await?;
+            ensure!(response.text().contains(name), "{headers:?}: {response:?}");
+        }
+    }
+    Ok(())
+}
 
 /// Protects an upstream and sends requests as each kind of client.
 async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
     let Some(program) = kind.or_skip(name) else { return Ok(()) };
     let issuer = Issuer::new("k1")?;
-    let started = node(&issuer)?.http("forward_auth: {proxies: [127.0.0.1]}").start();
+    let started =
+        node_with(&issuer, PAGE, "")?.http("forward_auth: {proxies: [127.0.0.1]}").start();
     let node: Tollgate = started.await?;
     let upstream = Upstream::start().await?;
     let (tollgate, behind) = (node.http_addr(), upstream.address());
@@ -64,7 +111,7 @@ async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyho
         ensure!(response.status.is_client_error(), "{kind:?} {path}: {response:?}");
     }
     assert_eq!(upstream.received(), before, "{kind:?}");
-    Ok(())
+    expect_error_page(&proxy, kind).await
 }
 
 #[tokio::test]

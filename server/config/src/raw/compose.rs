@@ -309,6 +309,9 @@ pub(crate) struct RawErrorFormat {
     ///
     /// As a whole string, `{status}` becomes a number, and `{body}` becomes the upstream's JSON or
     /// `null`. The default template has `type`, `title`, `status`, `detail` and `code`.
+    ///
+    /// `{retry_after}` is the number of seconds in `Retry-After`, and a JSON number as a whole
+    /// string. Without such a number, a JSON string that contains it becomes `null`.
     pub(crate) body: Value,
     /// `Content-Type` of error responses. Default: `application/problem+json`, or
     /// `application/json` with a custom `body`.

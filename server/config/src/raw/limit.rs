@@ -159,6 +159,8 @@ pub(crate) struct RawLimit {
     pub(crate) status: Option<u16>,
     /// The `message` in the JSON error of such a denial, and for gRPC clients. Default: none.
     /// Range: at most 1KiB.
+    ///
+    /// Here and in `body`, `{retry_after}` is the number of seconds in `Retry-After`.
     #[serde(default)]
     pub(crate) message: String,
     /// The whole body of such a denial. Default: none. Range: at most 2KiB.

@@ -229,7 +229,7 @@ pub(super) struct RawConfig {
     ///
     /// A route has at most one action: `upstream`, `compose`, `redirect`, `direct_response` or
     /// `show_quotas`. Without an action, the edge returns 404, or 403 with `auth: deny`. Actions, edits,
-    /// `error_format`, `cors` and `deprecated` apply only at the edge.
+    /// `cors` and `deprecated` apply only at the edge.
     pub(super) routes: Vec<RawRoute>,
     /// Services to which the edge forwards requests, by name. Default: none. Range: at most 1000
     /// entries.

@@ -160,6 +160,8 @@ pub(crate) struct RawRoute {
     pub(crate) response_status: BTreeMap<String, u64>,
     /// Gives all 4xx and 5xx responses one format, including the upstream's but excluding gRPC.
     /// `{}` selects problem details (RFC 9457). Default: none.
+    ///
+    /// Behind another proxy, it applies only to Tollgate's denials.
     #[serde(default)]
     pub(crate) error_format: Option<RawErrorFormat>,
     /// CORS policy. Without this section, the upstream's CORS headers pass unchanged. Default:

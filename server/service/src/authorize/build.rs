@@ -9,7 +9,7 @@ use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, Provider, ProviderKin
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_config::stranded::Definitions;
-use tollgate_edge::Route;
+use tollgate_edge::{DenialFormats, Route};
 use tollgate_registry::Registry;
 
 use super::file_revocations::ListedRevocations;
@@ -41,6 +41,7 @@ pub fn authorization(
     Authorization {
         authorizer,
         hashes: table.routes.iter().map(|(_, route)| hash(route)).collect(),
+        denial_formats: DenialFormats::new(&table),
         table,
         version: Arc::clone(&config.version),
         trusted_proxies: config.trusted_proxies.clone(),

@@ -10,7 +10,7 @@ use tollgate_auth::{
     AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ResponseCost, RouteLimit,
 };
 use tollgate_core::error_code::ErrorCode;
-use tollgate_edge::parse_address;
+use tollgate_edge::{FormattedDenial, parse_address};
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
 };
@@ -77,8 +77,9 @@ pub(crate) fn response<R>(
     let allowed = match &result.verdict.outcome {
         Ok(allowed) => allowed,
         Err(denial) => {
+            let formatted = result.format(request, denial);
             return encode(&CheckResponseView {
-                http: deny(request, denial, limit_headers),
+                http: deny(request, denial, formatted.as_ref(), limit_headers),
                 metadata,
             });
         }
@@ -109,7 +110,7 @@ pub(crate) fn response<R>(
 
 /// The response to a request that was denied without a verdict.
 pub(crate) fn denied(denial: &Denial) -> CheckResponseView<'_> {
-    let http = deny(&AuthRequest::default(), denial, std::iter::empty());
+    let http = deny(&AuthRequest::default(), denial, None, std::iter::empty());
     CheckResponseView { http, metadata: vec![("reason", denial.reason.into())] }
 }
 
@@ -117,22 +118,28 @@ pub(crate) fn denied(denial: &Denial) -> CheckResponseView<'_> {
 fn deny<'a>(
     request: &AuthRequest<'_>,
     denial: &'a Denial,
+    formatted: Option<&'a FormattedDenial>,
     limit_headers: impl Iterator<Item = TextPair<'a>>,
 ) -> HttpResponseView<'a> {
     let (kind, code) = (denial.kind, denial.grpc_code());
     let (format, body) = if is_grpc(request) {
         // Envoy would derive another code from the HTTP status: for 429, one that clients retry.
-        (("grpc-status", code.to_string().into()), denial.message().into())
+        (Some(("grpc-status", code.to_string().into())), denial.message().into())
+    } else if let Some(formatted) = formatted {
+        (None, Cow::from(&*formatted.body))
     } else {
-        (("content-type", denial.content_type().into()), denial.body())
+        (Some(("content-type", denial.content_type().into())), denial.body())
     };
     let challenges =
         denial.challenges.iter().map(|value| ("www-authenticate", Cow::from(&**value)));
-    let headers = challenges.chain([format]).chain(limit_headers).collect();
+    let described = formatted.into_iter().flat_map(|it| &it.headers);
+    let described =
+        described.map(|(name, it)| (name.as_str(), String::from_utf8_lossy(it.as_bytes())));
+    let headers = challenges.chain(format).chain(described).chain(limit_headers).collect();
     HttpResponseView::Denied { code, message: kind.code(), status: denial.status(), headers, body }
 }
 
-fn is_grpc(request: &AuthRequest<'_>) -> bool {
+pub(super) fn is_grpc(request: &AuthRequest<'_>) -> bool {
     request.headers.all("content-type").any(|kind| kind.starts_with(GRPC))
 }
 

@@ -15,9 +15,10 @@ use http::header::{CONTENT_TYPE, COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, Authorized, Denial, Headers};
+use tollgate_auth::{AuthRequest, Authorized, CustomResponse, Denial, Headers};
 use tollgate_core::error_code::ErrorCode;
-use tollgate_edge::parse_address;
+use tollgate_core::path::PathError;
+use tollgate_edge::{FormattedDenial, parse_address};
 
 use super::AuthzResult;
 use crate::respond::{self, FullResponse};
@@ -63,14 +64,16 @@ impl ProxyKind {
     /// Extracts the original request.
     ///
     /// # Errors
-    /// A reason code for the malformed request.
-    pub(crate) fn parse_request<'a>(self, head: &'a Parts) -> Result<AuthRequest<'a>, ErrorCode> {
+    /// A denial that names the header at fault.
+    pub(crate) fn parse_request<'a>(self, head: &'a Parts) -> Result<AuthRequest<'a>, Denial> {
         let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
         let lines = lines.collect();
         // Envoy puts lines of one name together.
         let headers =
             if self == Self::Envoy { Headers::merged(lines) } else { Headers::by_line(lines) };
         let header = |name| single_header(&headers, name);
+        let required =
+            |name, reason| header(name)?.ok_or_else(|| header_fault(reason, name, "is missing"));
         let mut context = Vec::new();
         if head.headers.contains_key(http::header::CONTENT_LENGTH) {
             // That is the length of the proxy's call, and says nothing about the client's form.
@@ -79,7 +82,7 @@ impl ProxyKind {
         if self == Self::Envoy {
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());
             let target = target.strip_prefix("/auth/envoy").unwrap_or_default();
-            let host = header("host")?.ok_or(reasons::NO_HOST)?;
+            let host = required("host", reasons::NO_HOST)?;
             let method = head.method.as_str();
             return Ok(AuthRequest {
                 method,
@@ -92,10 +95,10 @@ impl ProxyKind {
             });
         }
         Ok(AuthRequest {
-            method: header("x-forwarded-method")?.ok_or(reasons::NO_METHOD)?,
+            method: required("x-forwarded-method", reasons::NO_METHOD)?,
             scheme: header("x-forwarded-proto")?.unwrap_or_default(),
-            host: header("x-forwarded-host")?.ok_or(reasons::NO_HOST)?,
-            target: header("x-forwarded-uri")?.ok_or(reasons::NO_URI)?,
+            host: required("x-forwarded-host", reasons::NO_HOST)?,
+            target: required("x-forwarded-uri", reasons::NO_URI)?,
             source: client_ip(&headers),
             headers,
             context,
@@ -111,7 +114,11 @@ impl ProxyKind {
     ) -> FullResponse {
         let AuthzResult { verdict, headers, id, .. } = result;
         let mut response = match &verdict.outcome {
-            Err(denied) => self.refuse(denied),
+            Err(denied) => {
+                let explained = self.explain(request, denied);
+                let denied = explained.as_ref().unwrap_or(denied);
+                self.encode_denial(denied, result.format(request, denied))
+            }
             Ok(allowed) => self.allow(request, allowed),
         };
         for (name, value) in headers {
@@ -119,6 +126,21 @@ impl ProxyKind {
         }
         add_header(&mut response, DECISION, id.to_string());
         response
+    }
+
+    /// The same denial with a message that names the proxy's header, if its value is the cause.
+    fn explain(self, request: &AuthRequest<'_>, denied: &Denial) -> Option<Denial> {
+        let (is_described, not_a_path) = (self != Self::Envoy, PathError::NotAPath.error_code());
+        let is = |reason: ErrorCode| denied.reason == reason.name();
+        Some(if is_described && is(not_a_path) {
+            header_fault(not_a_path, "x-forwarded-uri", "must be a path that starts with `/`")
+        } else if is_described && is(reasons::HOST) {
+            header_fault(reasons::HOST, "x-forwarded-host", "must be one host, maybe with a port")
+        } else if request.source.is_none() && is(reasons::CLIENT_IP) {
+            header_fault(reasons::CLIENT_IP, "x-forwarded-for", "must end in the client's address")
+        } else {
+            return None;
+        })
     }
 
     fn allow(self, request: &AuthRequest<'_>, allowed: &Authorized<'_>) -> FullResponse {
@@ -146,8 +168,12 @@ impl ProxyKind {
         response
     }
 
-    /// Encodes a denial.
+    /// Encodes the denial of a request that has no route.
     pub(crate) fn refuse(self, denied: &Denial) -> FullResponse {
+        self.encode_denial(denied, None)
+    }
+
+    fn encode_denial(self, denied: &Denial, formatted: Option<FormattedDenial>) -> FullResponse {
         let status = StatusCode::from_u16(denied.status());
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let is_supported = match self {
@@ -157,15 +183,24 @@ impl ProxyKind {
             Self::Nginx => matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
         };
         let sent = if is_supported { status } else { StatusCode::FORBIDDEN };
-        let mut response = respond::json(sent, denied.body().into_owned());
-        if let Some(custom) = &denied.response {
+        // With a longer header, nginx would return 500 instead.
+        let fits = |body: &str| self != Self::Nginx || body.len() <= CustomResponse::BODY_BYTES_MAX;
+        let (headers, body) = match formatted {
+            Some(FormattedDenial { headers, body }) if fits(&body) => (Some(headers), body),
+            _ => (None, denied.body().into_owned()),
+        };
+        // nginx drops this response's body. A header cannot hold line breaks.
+        let line =
+            (self == Self::Nginx).then(|| body.replace(|it: char| it.is_ascii_control(), " "));
+        let mut response = respond::json(sent, body);
+        if let Some(headers) = headers {
+            response.headers_mut().extend(headers);
+        } else if let Some(custom) = &denied.response {
             response.headers_mut().remove(CONTENT_TYPE);
             add_header(&mut response, CONTENT_TYPE, &*custom.content_type);
         }
-        if self == Self::Nginx {
-            // nginx drops this response's body. A header cannot hold line breaks.
-            let body = denied.body().replace(|letter: char| letter.is_ascii_control(), " ");
-            add_header(&mut response, BODY, body.trim());
+        if let Some(line) = line {
+            add_header(&mut response, BODY, line.trim());
         }
         for challenge in &denied.challenges {
             add_header(&mut response, WWW_AUTHENTICATE, challenge.as_bytes());
@@ -187,13 +222,26 @@ fn add_header(
     }
 }
 
+/// The denial for a mistake in the proxy's setup.
+#[cold]
+fn header_fault(reason: ErrorCode, name: &str, fault: &str) -> Denial {
+    let message = format!("the header `{name}` of the proxy's forward-auth request {fault}");
+    Denial::with_message(reason, &message)
+}
+
 /// A header that must appear at most once.
-fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str>, ErrorCode> {
+fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str>, Denial> {
     let mut all = headers.all(name);
     let (first, second) = (all.next(), all.next());
-    let text =
-        first.map(std::str::from_utf8).transpose().map_err(|_| reasons::UNREADABLE_HEADER)?;
-    if second.is_some() { Err(reasons::HEADER_TWICE) } else { Ok(text) }
+    let text = first
+        .map(std::str::from_utf8)
+        .transpose()
+        .map_err(|_| header_fault(reasons::UNREADABLE_HEADER, name, "is not UTF-8"))?;
+    if second.is_some() {
+        Err(header_fault(reasons::HEADER_TWICE, name, "appears twice"))
+    } else {
+        Ok(text)
+    }
 }
 
 /// The proxy's direct client: each hop appends its predecessor.

@@ -71,10 +71,10 @@ fn missing_or_repeated_headers_are_refused() {
     ] {
         let without: Vec<_> = FORWARDED.into_iter().filter(|(one, _)| *one != name).collect();
         let parts = head("/auth/forward", &without);
-        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err().name(), reason);
+        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err().reason, reason);
         let twice = [&FORWARDED[..], &[(name, "x")]].concat();
         let parts = head("/auth/forward", &twice);
-        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err().name(), "header_twice");
+        assert_eq!(ProxyKind::Forward.parse_request(&parts).unwrap_err().reason, "header_twice");
     }
 }
 

@@ -17,6 +17,11 @@ use crate::holds::Ticket;
 /// Rate limit response headers.
 pub(crate) type Headers = Vec<(&'static str, String)>;
 
+/// The value of `Retry-After`.
+pub(super) fn retry_after(headers: &Headers) -> Option<&str> {
+    headers.iter().find(|(name, _)| *name == names::RETRY_AFTER).map(|(_, value)| &**value)
+}
+
 /// The header styles sent to clients: the conventional one and the IETF draft.
 const STYLES: [HeaderStyle; 2] = [HeaderStyle::XRateLimitEpoch, HeaderStyle::Draft11];
 
@@ -60,6 +65,16 @@ pub(super) enum LimitDenial {
 }
 
 impl LimitDenial {
+    /// The denial that is sent with these headers, whose wait its message can name.
+    pub(super) fn into_response(mut self, headers: &Headers) -> Denial {
+        if let Self::Over(_, Some(response)) | Self::FailedBefore(_, Some(response)) = &mut self
+            && response.names_retry_after
+        {
+            *response = Arc::new(response.with_retry_after(retry_after(headers)));
+        }
+        self.to_denial()
+    }
+
     pub(super) fn to_denial(&self) -> Denial {
         let with = |reason, response: &Option<_>| Denial {
             response: response.clone(),

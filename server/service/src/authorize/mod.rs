@@ -11,6 +11,7 @@ mod cached_records;
 mod context_keys;
 mod decision_log;
 mod envoy;
+mod error_format;
 mod file_revocations;
 mod forward_auth;
 mod limit_result;
@@ -35,7 +36,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind};
-use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_proto::limit_headers::Retry;
 use tollgate_registry::Registry;
@@ -284,7 +284,7 @@ impl AuthzService {
             (headers, tightest, denied, delay, receipt, ticket, quotas)
         };
         if let Some(denied) = denied {
-            verdict.outcome = Err(denied.to_denial());
+            verdict.outcome = Err(denied.into_response(&headers));
         }
         let delay = self.throttle(authorization, request, deadline, &mut verdict, &mut headers);
         let id = self.log.next_id();
@@ -330,10 +330,10 @@ impl AuthzService {
         throttle.delay(self.delay_policy, deadline, now)
     }
 
-    /// Counts and denies a malformed request.
-    pub(crate) fn deny_malformed(&self, reason: ErrorCode) -> Denial {
+    /// Counts the denial of a malformed request.
+    pub(crate) fn deny_malformed(&self, denial: Denial) -> Denial {
         self.metrics.count_denied(DenialKind::Invalid);
-        Denial::new(reason)
+        denial
     }
 }
 

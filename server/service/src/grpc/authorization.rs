@@ -63,7 +63,7 @@ impl ExtAuthz {
             Ok(request) => {
                 self.0.check(&request, call, |result| response(&request, &result, encode)).await
             }
-            Err(reason) => encode(&envoy_denial(&self.0.deny_malformed(reason))),
+            Err(reason) => encode(&envoy_denial(&self.0.deny_malformed(Denial::new(reason)))),
         }
     }
 }

@@ -156,7 +156,7 @@ impl DecideHttp {
                     let call = self.call_info(head, ContextSource::Proxy);
                     authorize.check(&request, call, |result| form.respond(&request, &result)).await
                 }
-                Err(reason) => form.refuse(&authorize.deny_malformed(reason)),
+                Err(denial) => form.refuse(&authorize.deny_malformed(denial)),
             }
         };
         catch_panic_async(response, || form.refuse(&Denial::new(reasons::PANIC))).await

@@ -12,7 +12,7 @@ use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, Renames, Route
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::stranded::Definitions;
 use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
-use tollgate_edge::RouteTable;
+use tollgate_edge::{DenialFormats, RouteTable};
 use tollgate_registry::{BlockTable, Registry};
 
 use super::ValueSources;
@@ -25,6 +25,8 @@ pub struct Authorization {
     pub authorizer: Authorizer,
     /// The edge's view of the routes: their actions and upstreams.
     pub table: Arc<RouteTable>,
+    /// The routes' error formats, for other proxies than the edge.
+    pub denial_formats: DenialFormats,
     /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
     /// Identifies the routes to other processes.

@@ -14,9 +14,6 @@ const PAYMENT_REQUIRED: u16 = 402;
 
 const MESSAGE_BYTES_MAX: usize = 1 << 10;
 
-/// nginx gets the body in a header, and by default has 4 KiB for all headers.
-const BODY_BYTES_MAX: usize = 2 << 10;
-
 /// The limit's own response; `None` if it has the usual one.
 pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomResponse>> {
     let (limited, unavailable) = (DenialKind::Limited, DenialKind::Unavailable.status());
@@ -27,9 +24,10 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomRe
             "use 429 or 402 for a client's own quota, and 503 for a limit that protects the upstream",
         );
     }
-    for (key, text, max) in
-        [("message", &raw.message, MESSAGE_BYTES_MAX), ("body", &raw.body, BODY_BYTES_MAX)]
-    {
+    for (key, text, max) in [
+        ("message", &raw.message, MESSAGE_BYTES_MAX),
+        ("body", &raw.body, CustomResponse::BODY_BYTES_MAX),
+    ] {
         if text.len() > max {
             field
                 .key(key)
@@ -51,11 +49,13 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomRe
         own => own.trim_end(),
     };
     let mut response = CustomResponse { status, ..CustomResponse::new(limited, message) };
+    let placeholder = CustomResponse::RETRY_AFTER;
+    response.names_retry_after = message.contains(placeholder) || raw.body.contains(placeholder);
     if !raw.body.is_empty() {
         response.body = raw.body.as_str().into();
         if let Some(content_type) = &raw.content_type {
             response.content_type = content_type.as_str().into();
-        } else if tollgate_json::Json::parse(&raw.body).is_err() {
+        } else if tollgate_json::Json::parse(&raw.body.replace(placeholder, "1")).is_err() {
             response.content_type = "text/plain; charset=utf-8".into();
         }
     }

@@ -62,9 +62,7 @@ pub(super) fn warn_of_use(
     let has_body = raw.limits.get(&**name).is_some_and(|limit| !limit.body.is_empty());
     if has_body && route.error_format.is_some() {
         field.warn(
-            format!(
-                "at the edge, the route's `error_format` replaces the `body` of limit `{name}`"
-            ),
+            format!("the route's `error_format` replaces the `body` of limit `{name}`"),
             "set the limit's `message`, which `error_format` has as `{message}`; or give the route \
              `error_format: null`",
         );
