@@ -162,7 +162,7 @@ impl Rewrite {
             };
             match public.strip_suffix(end) {
                 Some(before) if end.is_empty() || is_last(before) => {
-                    public = before.trim_end_matches('/')
+                    public = before.trim_end_matches('/');
                 }
                 _ => break,
             }

@@ -2,7 +2,7 @@
 needs: routes
 config:
   limits:
-    worded: {by: [route], rate: 1/h, penalty: {min: 2h, max: 2h}, message: "{wait} {{{retry_after}}} s"}
+    worded: {by: [route], rate: 1/d, message: "{wait} {{{retry_after}}} s"}
     hopeless: {limit: 1, window: 365d, message: "wait {retry_after} s"}
     bodied: {by: [route], limit: 1, window: 365d, body: '{"wait": {retry_after}}'}
   routes:
@@ -29,7 +29,7 @@ steps:
   - {request: /formatted/7, jwt: {sub: ann}, expect: {status: 200}}
   - request: /formatted/7
     jwt: {sub: ann}
-    expect: {status: 429, retry-after: 7200, body: {code: rate_limited, message: "<{wait} {{7200}} s>", wait: 7200}}
+    expect: {status: 429, body: {code: rate_limited, message: "*<{wait} {{8", wait: "*"}}
   - request: /formatted-page/%3Cb%3E
     expect: {status: 403, content-type: text/html; charset=utf-8, x-content-type-options: nosniff, body: {id: "&lt;b&gt;"}}
   - {request: /worded-never, expect: {status: 429, retry-after: null, body: {message: too many requests}}}

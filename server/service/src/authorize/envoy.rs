@@ -190,7 +190,7 @@ fn metadata<'a>(
         for name in names.filter(|name| !name.is_empty()) {
             match HeaderSource::parse(name) {
                 Ok(source) => {
-                    fields.extend(source.plain(identity).map(|it| (name, it.into_owned().into())))
+                    fields.extend(source.plain(identity).map(|it| (name, it.into_owned().into())));
                 }
                 Err(error) => unknown = Some(error),
             }

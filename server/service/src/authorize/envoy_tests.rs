@@ -75,7 +75,7 @@ fn every_denial_is_one_for_envoy() {
             let headers = Headers::merged(vec![("content-type", content_type.as_bytes())]);
             let request = AuthRequest { headers, ..AuthRequest::default() };
             let denial = Denial::with_kind(kind, reasons::POLICY);
-            let http = deny(&request, &denial, std::iter::empty());
+            let http = deny(&request, &denial, None, std::iter::empty());
             let reply = CheckResponseView { http, metadata: Vec::new() }.to_message();
             assert_eq!(
                 envoy_action(&reply),
