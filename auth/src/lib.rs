@@ -58,7 +58,7 @@ pub use self::issuer::Issuer;
 pub use self::limit::{
     BODY_KEY, Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute,
     LimitInput, Location, OnMissing, Price, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost,
-    RouteLimit, Tier, Uncounted, UsageSource, ValueSource, body_context_value,
+    RouteLimit, Tier, Tiers, Uncounted, UsageSource, ValueSource, body_context_value,
 };
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,

@@ -10,6 +10,7 @@ mod merge;
 mod quotas;
 mod response_cost;
 mod source;
+mod tiers;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,10 +25,10 @@ pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute};
 pub use self::hold::{HoldSettings, REPORTS_END_KEY, REQUEST_SIZE_KEY};
 pub use self::input::LimitInput;
 pub(crate) use self::merge::{Surcharge, merge_limits};
-pub use self::quotas::Tier;
 pub use self::response_cost::{CostBasis, Estimate, Price, ResponseCost, UsageSource};
 use self::source::ValueFault;
 pub use self::source::{BODY_KEY, Location, ValueSource, body_context_value};
+pub use self::tiers::{Tier, Tiers};
 use crate::{
     CustomResponse, Denial, Expression, Policy, PolicyResult, Renames, network_contains, reasons,
 };
@@ -42,7 +43,7 @@ pub struct RouteLimit {
     /// The attributes that key the limit, with their descriptor keys.
     pub by: Box<[(Arc<str>, LimitAttribute)]>,
     /// Per-tier quotas that differ from the default.
-    pub tiers: Box<[Tier]>,
+    pub tiers: Tiers,
     /// The default quota; `None` if unlimited.
     pub quota: Option<Quota>,
     /// Whether the limit only counts, and never denies.

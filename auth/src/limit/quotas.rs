@@ -8,15 +8,6 @@ use tollgate_core::limit::{Quota, QuotaSource};
 use super::{LimitAttribute, RouteLimit};
 use crate::{Client, Identity, KeyQuota, QuotaOverride, UnusableClaim};
 
-/// A limit's quota for one tier.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Tier {
-    /// The tier's name.
-    pub name: Box<str>,
-    /// The tier's quota, with the limit's window and algorithm.
-    pub quota: Quota,
-}
-
 impl RouteLimit {
     /// The identity's quota override, if any: from its API key, its client, or else its tier.
     pub fn override_for(&self, identity: &Identity) -> Option<Override> {
@@ -53,10 +44,9 @@ impl RouteLimit {
         {
             return Some(quota);
         }
-        // A route's tiers have replaced those of the same name.
         let tier = tier?;
         let tier = self.renames.as_ref().map_or(tier, |it| it.tiers.current(tier));
-        self.tiers.iter().find(|one| *one.name == *tier).map(|tier| tier.quota)
+        self.tiers.find(tier).map(|tier| tier.quota)
     }
 
     /// Whether the limit is keyed by client, user or API key, and so allows individual overrides.

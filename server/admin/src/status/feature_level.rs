@@ -1,6 +1,7 @@
 //! Names the limits that a cluster of a lower feature level cannot apply as configured.
 
-use tollgate_core::limit::{Bound, Quota, SMALL_MAX};
+use tollgate_auth::Tier;
+use tollgate_core::limit::{Bound, SMALL_MAX};
 use tollgate_service::snapshot::ActiveConfig;
 
 /// Below feature level 10: one message for each effect, with the first limit that suffers it.
@@ -16,9 +17,11 @@ pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
     let authorization = &active.authorization;
     let routes = authorization.table.routes.iter();
     let of_routes = routes.flat_map(|(_, route)| authorization.authorizer.limits(&route.id));
-    for limit in authorization.named.iter().chain(of_routes) {
+    let is_large = |tier: &Tier| tier.quota.is_large();
+    let named = authorization.named.iter().map(|it| (it, it.tiers.iter().any(is_large)));
+    let of_routes = of_routes.map(|it| (it, it.tiers.of_route().iter().any(is_large)));
+    for (limit, is_large) in named.chain(of_routes) {
         held = held.or(limit.hold.is_some().then_some(&*limit.name));
-        let is_large = limit.tiers.iter().map(|tier| &tier.quota).any(Quota::is_large);
         large = large.or(is_large.then_some(&*limit.name));
     }
     let cut = format!("is cut to {SMALL_MAX}, because larger numbers need");

@@ -1,5 +1,7 @@
 //! Validates `renamed_from` of limits, tiers and providers.
 
+use std::collections::BTreeSet;
+
 use tollgate_auth::{Aliases, Renames};
 
 use super::Field;
@@ -17,13 +19,14 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawConfig) -> Renames {
             raw.limits.contains_key(former)
         });
     }
+    let of_routes: BTreeSet<_> =
+        raw.routes.iter().flat_map(|route| route.tiers.keys()).map(String::as_str).collect();
     for (name, tier) in &raw.tiers {
         add(&mut all.tiers, &root.key("tiers"), name, &tier.renamed_from, |field, former| {
             if former.is_empty() {
                 field.error("a tier's former name cannot be empty");
             }
-            raw.tiers.contains_key(former)
-                || raw.routes.iter().any(|route| route.tiers.contains_key(former))
+            raw.tiers.contains_key(former) || of_routes.contains(former)
         });
     }
     for (name, provider) in &raw.providers {

@@ -346,7 +346,7 @@ fn tier_quota(
 ) -> Result<Option<Quota>, DecisionApiError> {
     let authorization = &active.authorization;
     let current = authorization.renames.tiers.current(&limit.tier);
-    if !authorization.tiers.iter().any(|tier| **tier == *current) {
+    if authorization.tiers.binary_search_by_key(&current, |tier| tier).is_err() {
         return Err(v1::FieldErrorKind::UnknownTier.at("subject.limit.tier").into());
     }
     Ok(authorization

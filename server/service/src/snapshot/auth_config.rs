@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use tollgate_auth::jwt::Revocations;
-use tollgate_auth::{Authorizer, Client, ClientStore as _, Issuer, Renames, RouteLimit};
+use tollgate_auth::{
+    Authorizer, Client, ClientStore as _, Issuer, Renames, RouteLimit, Tier, Tiers,
+};
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::stranded::Definitions;
 use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
@@ -147,10 +149,11 @@ impl Authorization {
             // The identity has the names of `previous`.
             updated.name = Arc::clone(&limit.name);
             updated.renames.clone_from(&limit.renames);
-            for tier in &mut updated.tiers {
+            let rename = |tier: &Tier| {
                 let stored = self.renames.tiers.stored(&tier.name);
-                tier.name = previous.renames.tiers.current(stored).into();
-            }
+                Tier { name: previous.renames.tiers.current(stored).into(), quota: tier.quota }
+            };
+            updated.tiers = Tiers::new(updated.tiers.iter().map(rename).collect());
         }
         updated
     }

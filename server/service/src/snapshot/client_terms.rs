@@ -128,7 +128,8 @@ impl ActiveConfig {
             let mut routes = HashMap::new();
             for (_, route) in self.authorization.table.routes.iter() {
                 let limits = self.authorization.authorizer.limits(&route.id).iter();
-                let sources = limits.flat_map(|it| &it.tiers).map(|tier| tier.quota.source);
+                let sources =
+                    limits.flat_map(|it| it.tiers.of_route()).map(|tier| tier.quota.source);
                 routes.extend(
                     sources.filter(|it| it.is_route_tier()).map(|it| (it, Arc::clone(&route.id))),
                 );

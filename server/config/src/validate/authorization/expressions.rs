@@ -31,12 +31,14 @@ impl Expressions {
         if text.is_empty() {
             return None;
         }
-        self.refuse_former_names(field, text);
         // nginx's `allow` has an address.
         let help = "this key is a CEL expression; to allow only some addresses, use the route's \
                     `allow_from`";
         let report = |error| field.error_with_help(error, parse_network(text).map(|_| help));
-        let compile = || Policy::compile(text).map_err(report).ok().map(Arc::new);
+        let compile = || {
+            self.refuse_former_names(field, text);
+            Policy::compile(text).map_err(report).ok().map(Arc::new)
+        };
         self.policies.borrow_mut().entry(text.to_owned()).or_insert_with(compile).clone()
     }
 

@@ -9,8 +9,19 @@ use tollgate_core::limit::{Quota, QuotaSource};
 use super::Field;
 use crate::quantity::{HumanDuration, Rate};
 use crate::quota::{QuotaSpec, TOO_FAST};
-use crate::raw::{RawLimit, RawLimitUse, RawTierBucket, RawTierQuota, RawTiers};
+use crate::raw::{RawConfig, RawLimit, RawLimitUse, RawTierBucket, RawTierQuota, RawTiers};
 use crate::report::excerpt;
+
+/// For each limit, the names of the top-level tiers that have a quota for it.
+pub(super) fn by_limit(raw: &RawConfig) -> BTreeMap<&String, Vec<&String>> {
+    let mut by_limit = BTreeMap::<_, Vec<_>>::new();
+    for (name, tier) in &raw.tiers {
+        for limit in tier.quotas.keys() {
+            by_limit.entry(limit).or_default().push(name);
+        }
+    }
+    by_limit
+}
 
 /// The quotas that the tiers in `field` have for the limit `name`, whose own quota is `own`.
 pub(super) fn of_limit<'a>(

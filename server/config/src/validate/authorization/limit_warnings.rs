@@ -147,8 +147,8 @@ pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
 }
 
 fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
-    let quotas = || limit.quota.iter().chain(limit.tiers.iter().map(|tier| &tier.quota));
-    let burst = quotas().filter(|it| !it.window.is_endless()).map(|quota| quota.ceiling()).max();
+    let quota = limit.quota.filter(|it| !it.window.is_endless());
+    let burst = quota.map(|quota| quota.ceiling().max(limit.tiers.global_ceiling()));
     let settled = limit.response_cost().map(|cost| Cost::Expression(cost.expression.clone()));
     match (settled.as_ref().unwrap_or(&limit.cost), burst) {
         (Cost::Expression(cost), _) if cost.inputs().has_parameters => field.warn(
@@ -223,13 +223,14 @@ pub(super) fn warn_of_unused(root: &Field<'_>, raw: &RawConfig) {
     let on_routes = raw.routes.iter().flat_map(|route| &route.limits).map(|entry| &entry.name);
     let on_routes: BTreeSet<_> = on_routes.collect();
     let early = [&raw.authorization.limits, &raw.authorization.failed_limits];
+    let by_limit = super::limit_tiers::by_limit(raw);
     let (limits, tiers) = (root.key("limits"), root.key("tiers"));
     for (name, limit) in raw.limits.iter().filter(|(name, _)| !on_routes.contains(name)) {
         let (shown, is_early) = (excerpt(name), early.iter().any(|list| list.contains(name)));
         // Without routes, or with a key of its own, the limit is meant for the decision API.
         let is_for_routes = limit.by.iter().all(|key| LimitAttribute::from_key(key).is_some());
-        let with_quota = raw.tiers.iter().filter(|(_, tier)| tier.quotas.contains_key(name));
-        for (tier, _) in with_quota.filter(|_| is_for_routes && !raw.routes.is_empty()) {
+        let with_quota = by_limit.get(name).into_iter().flatten();
+        for tier in with_quota.filter(|_| is_for_routes && !raw.routes.is_empty()) {
             tiers.key(tier).key(name).warn(
                 format!("the tier's rate has no effect on routes: no route uses the limit `{shown}`"),
                 "add the limit to a route's `limits`, unless callers of the decision API name the tier",

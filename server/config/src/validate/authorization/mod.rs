@@ -18,6 +18,7 @@ mod protected_headers;
 mod requirements;
 mod resources;
 mod route_limits;
+mod route_rollouts;
 mod routes;
 mod shared_headers;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use tollgate_auth::{LimitAttribute, Renames, RouteAccess, RouteLimit};
+use tollgate_auth::{LimitAttribute, Renames, RouteAccess, RouteLimit, Tiers};
 use tollgate_core::limit::{Bound, NamedLimitRef, Rules};
 use tollgate_core::route::PathPattern;
 
@@ -68,8 +68,10 @@ impl<'a> NamedLimits<'a> {
         let exempt =
             network_list(&root.key("authorization").key("exempt"), &raw.authorization.exempt);
         let exempt = exempt.into();
+        let mut tiers = limit_tiers::by_limit(raw);
         for (name, limit) in &raw.limits {
-            let defined = all.define(root, rules, name, limit, &exempt);
+            let tiers = tiers.remove(name).unwrap_or_default();
+            let defined = all.define(root, rules, name, limit, &exempt, &tiers);
             all.by_name.extend(defined.map(|limit| (Arc::clone(&limit.name), limit)));
         }
         for (tier, settings) in &raw.tiers {
@@ -118,7 +120,7 @@ impl<'a> NamedLimits<'a> {
             else {
                 continue;
             };
-            let mut tiers = limit_tiers::of_limit(
+            let tiers = limit_tiers::of_limit(
                 &field.key("tiers"),
                 route.tiers.iter(),
                 &self.renames.tiers,
@@ -127,11 +129,7 @@ impl<'a> NamedLimits<'a> {
                 quota,
                 raw,
             );
-            // The route's tiers override the global ones.
-            let global =
-                limit.tiers.iter().filter(|it| !tiers.iter().any(|own| own.name == it.name));
-            tiers.extend(global.cloned().collect::<Vec<_>>());
-            limit.tiers = tiers.into();
+            limit.tiers.override_with(tiers);
         }
         all.into()
     }
@@ -170,6 +168,7 @@ impl<'a> NamedLimits<'a> {
         name: &str,
         raw: &RawLimit,
         always_exempt: &Arc<[IpNet]>,
+        with_quota: &[&String],
     ) -> Option<RouteLimit> {
         let section = root.key("limits");
         let field = section.key(name);
@@ -190,16 +189,15 @@ impl<'a> NamedLimits<'a> {
             !(limits.all(name).is_empty() && tiers.is_empty() && providers.is_empty());
         Some(RouteLimit {
             by: by.iter().map(|key| (Arc::clone(key), attribute(key))).collect(),
-            tiers: limit_tiers::of_limit(
+            tiers: Tiers::new(limit_tiers::of_limit(
                 &root.key("tiers"),
-                self.raw.tiers.iter().map(|(name, tier)| (name, &tier.quotas)),
+                with_quota.iter().map(|name| (*name, &self.raw.tiers[*name].quotas)),
                 tiers,
                 None,
                 name,
                 &quota,
                 raw,
-            )
-            .into(),
+            )),
             name: name.into(),
             renames: has_renames.then(|| Arc::clone(self.renames)),
             quota: Some(quota),

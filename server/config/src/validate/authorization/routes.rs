@@ -19,6 +19,7 @@ use super::overlaps::edge_guards;
 use super::requirements::is_declared;
 use super::resources::metadata_url;
 use super::route_limits::NamedLimits;
+use super::route_rollouts::RouteRollouts;
 use super::shared_headers::SharedHeaders;
 use super::{Field, Requirements, check_name};
 use crate::authorization::Provider;
@@ -52,6 +53,7 @@ pub(super) fn validate(
     }
     let mut shared = SharedHeaders::new(&section, raw, reserved);
     let (mut routes, mut ids) = (Vec::new(), BTreeSet::new());
+    let rollouts = RouteRollouts::new(raw);
     let defaults = root.key("route_defaults");
     for (index, route) in raw.routes.iter().enumerate() {
         let field = section.index(index);
@@ -79,7 +81,7 @@ pub(super) fn validate(
             expressions.policy(&field.key("allow"), &route.allow),
         ];
         let shadow = expressions.policy(&field.key("shadow_allow"), &route.shadow_allow);
-        let first = version_policies(&field, raw, route, expressions);
+        let first = version_policies(&field, &rollouts, route, expressions);
         let allow_from = allow_from(&field, &route.allow_from).into();
         let (Some(access), Some(header_policy)) = (access, header_policy) else { continue };
         let rule = Arc::new(Rule {
@@ -246,7 +248,7 @@ fn route_access(
 /// The policies that pin clients to a version of the route's service.
 fn version_policies(
     field: &Field<'_>,
-    raw: &RawConfig,
+    by_route: &RouteRollouts<'_>,
     route: &RawRoute,
     expressions: &Expressions,
 ) -> Box<[(Arc<str>, Arc<Policy>)]> {
@@ -258,11 +260,9 @@ fn version_policies(
         let policy = expressions.policy(&section.index(index).key("match"), &version.r#match);
         first.extend(policy.map(|policy| (version.service.as_str().into(), policy)));
     }
-    for (name, rollout) in &raw.rollouts {
-        if rollout.routes.contains(&route.id) {
-            let policy = expressions.policy(&rollouts.key(name).key("match"), &rollout.r#match);
-            first.extend(policy.map(|policy| (rollout.to.as_str().into(), policy)));
-        }
+    for (name, rollout) in by_route.of(&route.id) {
+        let policy = expressions.policy(&rollouts.key(name).key("match"), &rollout.r#match);
+        first.extend(policy.map(|policy| (rollout.to.as_str().into(), policy)));
     }
     first.into()
 }

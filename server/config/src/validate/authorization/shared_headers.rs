@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use tollgate_auth::{HeaderError, HeaderPolicy, Injection, ReservedHeaders};
 
 use super::Field;
+use super::route_rollouts::RouteRollouts;
 use crate::raw::{RawConfig, RawRoute, RawUpstream};
 use crate::report::excerpt;
 use crate::validate::endpoints;
@@ -21,6 +22,7 @@ const NAMES_MAX: usize = Names::BITS as usize;
 /// The names that routes add with `identity_headers`, and where they arrive.
 pub(super) struct SharedHeaders<'a> {
     raw: &'a RawConfig,
+    rollouts: RouteRollouts<'a>,
     reserved: ReservedHeaders,
     names: Vec<String>,
     /// The names that may arrive at any server.
@@ -47,6 +49,7 @@ impl<'a> SharedHeaders<'a> {
         let known: BTreeMap<_, _> = known.collect();
         let mut shared = Self {
             raw,
+            rollouts: RouteRollouts::new(raw),
             reserved,
             names: Vec::new(),
             anywhere: 0,
@@ -74,7 +77,7 @@ impl<'a> SharedHeaders<'a> {
         }
         let on_port = |port, is_name| by_port.get(&(port, is_name)).copied().unwrap_or(0);
         let used: HashSet<_> =
-            self.raw.routes.iter().flat_map(|it| upstreams(self.raw, it)).collect();
+            self.raw.routes.iter().flat_map(|it| upstreams(&self.rollouts, it)).collect();
         let mut reported = self.anywhere;
         for (upstream, servers) in known.iter().filter(|(name, _)| used.contains(*name)) {
             let mut certain = 0;
@@ -159,7 +162,7 @@ impl<'a> SharedHeaders<'a> {
         if names == 0 {
             return;
         }
-        let upstreams = upstreams(self.raw, route);
+        let upstreams = upstreams(&self.rollouts, route);
         if upstreams.is_empty() {
             self.anywhere |= names;
         }
@@ -174,7 +177,8 @@ impl<'a> SharedHeaders<'a> {
             return 0;
         }
         let of = |upstream| self.by_upstream.get(upstream).copied().unwrap_or(Names::MAX);
-        let names = upstreams(self.raw, route).into_iter().map(of).reduce(|all, one| all | one);
+        let names =
+            upstreams(&self.rollouts, route).into_iter().map(of).reduce(|all, one| all | one);
         names.unwrap_or(Names::MAX) | self.anywhere
     }
 
@@ -202,7 +206,7 @@ fn fold(name: &str) -> String {
 }
 
 /// Every upstream that can get a route's requests; none if another proxy chooses it.
-fn upstreams<'a>(raw: &'a RawConfig, route: &'a RawRoute) -> Vec<&'a str> {
+fn upstreams<'a>(rollouts: &RouteRollouts<'a>, route: &'a RawRoute) -> Vec<&'a str> {
     let mut names = Vec::new();
     if let Some(forward) = &route.upstream {
         names.push(&*forward.service);
@@ -213,8 +217,7 @@ fn upstreams<'a>(raw: &'a RawConfig, route: &'a RawRoute) -> Vec<&'a str> {
     if let Some(compose) = &route.compose {
         names.extend(compose.requests.iter().map(|leg| &*leg.service));
     }
-    let rollouts = raw.rollouts.values().filter(|rollout| rollout.routes.contains(&route.id));
-    names.extend(rollouts.map(|rollout| &*rollout.to));
+    names.extend(rollouts.of(&route.id).map(|(_, rollout)| &*rollout.to));
     names.retain(|name| !name.is_empty());
     names
 }

@@ -39,6 +39,22 @@ tiers: {pro: {plan: 5/m}, big: {plan: 9/m}}",
     assert_eq!(tiers, [("big", 9), ("pro", 7)]);
 }
 
+#[test]
+fn routes_share_the_global_tiers() {
+    let config = read(
+        "routes:
+  - {id: a, match: {path: /a}, auth: corp, limits: [plan], tiers: {pro: {plan: 7/m}}}
+  - {id: b, match: {path: /b}, auth: corp, limits: [plan]}
+tiers: {pro: {plan: 5/m}, big: {plan: 9/m}}",
+    )
+    .unwrap();
+    let tier = |route: usize, name| {
+        config.authorization.routes[route].1.limits[0].tiers.find(name).unwrap()
+    };
+    assert!(std::ptr::eq(tier(0, "big"), tier(1, "big")));
+    assert_eq!([0, 1].map(|route| tier(route, "pro").quota.limit), [7, 5]);
+}
+
 /// The tier `pro` on the limit `{rate: 600/m, MORE}`: its burst, and the warnings' paths.
 fn tier_burst(more: &str, tier: &str) -> Result<(u64, Vec<String>), Vec<Issue>> {
     let text = format!(
@@ -49,7 +65,7 @@ fn tier_burst(more: &str, tier: &str) -> Result<(u64, Vec<String>), Vec<Issue>> 
     let tiers = [&config.authorization.routes[0].1.limits[0], &config.authorization.named[0]];
     assert_eq!(tiers[0].tiers, tiers[1].tiers);
     Ok((
-        tiers[0].tiers[0].quota.burst(),
+        tiers[0].tiers.find("pro").unwrap().quota.burst(),
         config.warnings.iter().map(|it| it.path.clone()).collect(),
     ))
 }
