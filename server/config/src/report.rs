@@ -205,7 +205,7 @@ impl Issues {
     }
 
     /// Notes that validation stopped early.
-    pub(crate) fn mark_partial(&mut self) {
+    pub fn mark_partial(&mut self) {
         self.is_partial = true;
     }
 

@@ -1,7 +1,7 @@
 //! API keys in a table: CSV, as people write it and spreadsheets save it.
 
-use std::fs::File;
-use std::io::Read as _;
+use std::collections::BTreeSet;
+use std::io::{Read as _, Take};
 use std::path::Path;
 
 use tollgate_config::{Issue, Issues, Report, did_you_mean, excerpt};
@@ -9,9 +9,16 @@ use tollgate_config::{Issue, Issues, Report, did_you_mean, excerpt};
 use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata};
 use super::missing::may_be_missing;
 use super::restriction::{Restriction, Validity};
+use super::text_file::read_text;
 
 /// Bytes of a file.
 const BYTES_MAX: u64 = 512 << 20;
+
+/// Bytes of a row. A parsed row can take many times its size.
+const ROW_BYTES_MAX: usize = 1 << 20;
+
+/// Invalid rows after which the rest of a file is not read. A report shows fewer.
+const INVALID_ROWS_MAX: usize = 1_000;
 
 /// Digits that a spreadsheet keeps of a number.
 const SIGNIFICANT_DIGITS: usize = 15;
@@ -28,18 +35,22 @@ const HEADINGS: [&str; 8] =
 pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Result<KeyFile, Report> {
     let source = file.display().to_string();
     let text = read_text(file, BYTES_MAX).map_err(|reason| Issue::with_file(&source, reason))?;
-    let (delimiter, start) = detect_delimiter(&text);
+    let (delimiter, start) = detect_delimiter(&text[..text.floor_char_boundary(ROW_BYTES_MAX)]);
     let mut counter = LineCounter::new(&text);
     let top = counter.line(start as u64);
     let mut lines = csv::ReaderBuilder::new()
         .delimiter(delimiter)
+        .has_headers(false)
         .flexible(true)
         .trim(csv::Trim::All)
-        .from_reader(&text.as_bytes()[start..]);
-    let headings = lines.headers().map(headings).unwrap_or_default();
+        .from_reader(text.as_bytes()[start..].take(0));
+    let at_line = |line, reason| Issue::with_file(&source, format!("line {line}: {reason}"));
+    let mut record = csv::StringRecord::new();
+    read_row(&mut lines, &mut record).map_err(|reason| at_line(top, reason))?;
+    let headings = headings(&record);
     let mut issues = Issues::default();
     for reason in validate_headings(&headings) {
-        issues.push(Issue::with_file(&source, format!("line {top}: {reason}")));
+        issues.push(at_line(top, reason));
     }
     if let Some(report) = issues.into_report() {
         return Err(report);
@@ -47,26 +58,47 @@ pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Resul
     let (mut imported, mut issues) = (KeyFile::default(), Issues::default());
     let others = other_columns(&headings);
     imported.notes.extend(others.iter().map(|column| format!("line {top}: {}", column.note())));
-    for record in lines.records() {
-        let record = record.map_err(|error| Issue::with_file(&source, error.to_string()))?;
+    let mut invalid = 0;
+    while imported.keys.len() <= KEYS_MAX {
+        let line = counter.line(start as u64 + lines.position().byte());
+        if !read_row(&mut lines, &mut record).map_err(|reason| at_line(line, reason))? {
+            break;
+        }
         // Below a table, spreadsheets save rows that were used once.
         if record.iter().all(str::is_empty) {
             continue;
         }
-        let line = record.position().map_or(0, |at| counter.line(start as u64 + at.byte()));
         let added = parse_row(&headings, &record).and_then(|key| {
             let key = restrict(KeyEntry { line, ..key }, &others, &record, now, &mut imported)?;
             key.into_iter().try_for_each(|key| imported.add(key, allow_placeholders))
         });
         if let Err(reason) = added {
-            issues.push_with(|| Issue::with_file(&source, format!("line {line}: {reason}")));
+            issues.push_with(|| at_line(line, reason));
+            invalid += 1;
         }
-        if imported.keys.len() > KEYS_MAX {
+        if invalid == INVALID_ROWS_MAX {
+            issues.mark_partial();
             break;
         }
     }
     imported.notes.extend(mangled_keys_note(&imported.keys));
     imported.finish(&source, issues)
+}
+
+/// Reads the next row into `record`; false at the end of the file.
+fn read_row(
+    lines: &mut csv::Reader<Take<&[u8]>>,
+    record: &mut csv::StringRecord,
+) -> Result<bool, String> {
+    lines.get_mut().set_limit(ROW_BYTES_MAX as u64 + 1);
+    let read = lines.read_record(record);
+    if lines.get_ref().limit() == 0 {
+        return Err(format!(
+            "the row is longer than {} MiB; check that the file is CSV and has no unclosed quote",
+            ROW_BYTES_MAX >> 20
+        ));
+    }
+    read.map_err(|error| error.to_string())
 }
 
 /// A column that is none of [`HEADINGS`].
@@ -146,35 +178,6 @@ fn restrict(
     Ok(None)
 }
 
-/// Reads a file or pipe. A BOM may declare UTF-16, which some spreadsheets write.
-pub(crate) fn read_text(file: &Path, bytes_max: u64) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let read = File::open(file).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes));
-    read.map_err(|error| format!("cannot read the file: {error}"))?;
-    if bytes.len() as u64 > bytes_max {
-        return Err(format!("the file is larger than the maximum of {} MiB", bytes_max >> 20));
-    }
-    let units = |of: fn([u8; 2]) -> u16| {
-        let units = bytes[2..].chunks_exact(2).map(|pair| of([pair[0], pair[1]]));
-        let text = char::decode_utf16(units).collect::<Result<String, _>>();
-        text.map_err(|_| "invalid UTF-16; save the file as UTF-8 text or `CSV UTF-8`".to_owned())
-    };
-    match bytes.as_slice() {
-        [0xff, 0xfe, ..] => units(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => units(u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
-        all => utf8(all),
-    }
-}
-
-fn utf8(bytes: &[u8]) -> Result<String, String> {
-    std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
-        let before = &bytes[..error.valid_up_to()];
-        let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
-        format!("line {line}: invalid UTF-8; save the file as UTF-8 text or `CSV UTF-8`")
-    })
-}
-
 /// The delimiter and the offset of the headings. A spreadsheet may declare the delimiter on a line
 /// before them: `sep=;`.
 fn detect_delimiter(text: &str) -> (u8, usize) {
@@ -192,7 +195,7 @@ fn detect_delimiter(text: &str) -> (u8, usize) {
 
 /// The headings, without columns at the end that have none.
 fn headings(line: &csv::StringRecord) -> Vec<String> {
-    let heading = |text: &str| text.to_ascii_lowercase().replace([' ', '-'], "_");
+    let heading = |text: &str| text.trim().to_ascii_lowercase().replace([' ', '-'], "_");
     let mut headings: Vec<_> = line.iter().map(heading).collect();
     while headings.last().is_some_and(String::is_empty) {
         headings.pop();
@@ -203,8 +206,9 @@ fn headings(line: &csv::StringRecord) -> Vec<String> {
 /// Errors in the headings, without quoting unknown ones: if the header row is missing, they are keys.
 fn validate_headings(headings: &[String]) -> Vec<String> {
     let mut errors = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, heading) in headings.iter().enumerate() {
-        if HEADINGS.contains(&heading.as_str()) && headings[..index].contains(heading) {
+        if HEADINGS.contains(&heading.as_str()) && !seen.insert(heading) {
             errors.push(format!("duplicate heading `{heading}` in column {}", index + 1));
         }
     }

@@ -240,3 +240,29 @@ fn possible_name_is_kept_with_a_note() {
     assert_eq!(keys[0].metadata.tier, "none");
     assert_eq!(notes.len(), 1);
 }
+
+#[test]
+fn overlong_row_is_refused_by_line() {
+    for (start, line) in
+        [("", "line 1"), ("key,client\n\n", "line 3"), ("key,client\n\"", "line 2")]
+    {
+        let error = read([start, &"a".repeat(2 * ROW_BYTES_MAX)].concat().as_bytes()).unwrap_err();
+        assert!(error.contains(line) && error.contains("1 MiB"), "{error}");
+    }
+}
+
+#[test]
+fn reading_stops_after_many_invalid_rows() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, ["key,client\n", &"a\n".repeat(2 * INVALID_ROWS_MAX)].concat()).unwrap();
+    let report = csv_keys(file.path(), false, NOW).unwrap_err();
+    assert_eq!(report.issues().len() + report.omitted(), INVALID_ROWS_MAX);
+}
+
+#[test]
+fn oversized_file_or_stream_is_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(BYTES_MAX + 1).unwrap();
+    assert!(csv_keys(file.path(), false, NOW).unwrap_err().to_string().contains("512 MiB"));
+    assert!(read_text(Path::new("/dev/zero"), 1 << 20).unwrap_err().contains("1 MiB"));
+}

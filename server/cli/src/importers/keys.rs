@@ -85,6 +85,11 @@ impl KeyFile {
 
     /// Removes the keys that the file has a second time, and returns the file unless it is invalid.
     pub(super) fn finish(mut self, source: &str, mut issues: Issues) -> Result<Self, Report> {
+        if self.keys.len() > KEYS_MAX {
+            let message =
+                format!("the file has more than {KEYS_MAX} keys; split it into smaller files");
+            return Err(Issue::with_file(source, message).into());
+        }
         validate_all(source, &self.keys, &mut issues);
         let mut first_lines = BTreeMap::new();
         let inactive = std::mem::take(&mut self.inactive);
@@ -162,7 +167,7 @@ impl KeyMetadata {
     }
 }
 
-/// Checks the number of keys, and that no two clients share one.
+/// Checks that no two clients share a key.
 fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
     let mut clients = BTreeMap::new();
     for KeyEntry { key, metadata, line } in keys {
@@ -175,11 +180,6 @@ fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
             );
             issues.push(Issue::with_file(source, message));
         }
-    }
-    if keys.len() > KEYS_MAX {
-        let message =
-            format!("the file has more than {KEYS_MAX} keys; split it into smaller files");
-        issues.push(Issue::with_file(source, message));
     }
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod missing;
 mod restriction;
 #[cfg(test)]
 mod tests;
+mod text_file;
 
 use std::path::Path;
 
@@ -19,10 +20,11 @@ use serde_json::{Value, json};
 use tollgate_config::{Config, Issue, Report, read_tree};
 use tollgate_core::text::counted;
 
-pub(crate) use self::csv_file::{csv_keys, read_text};
+pub(crate) use self::csv_file::csv_keys;
 use self::field::{Field, skipped_fields};
 pub(crate) use self::keys::{KeyEntry, KeyFile};
 pub(crate) use self::kong::kong_keys;
+pub(crate) use self::text_file::read_text;
 use crate::output::JsonOutput;
 
 /// A part of a `tollgate.yaml`.

@@ -93,7 +93,8 @@ Clients keep using their existing keys. The import requires a pepper in
 A CSV file has a header line with `key` and `client`, and optionally `name`,
 `user`, `tier`, `roles`, `scopes` and `expires_seconds`. Separate several roles
 or scopes with spaces, commas or semicolons. The file may use commas, semicolons
-or tabs as delimiters, in UTF-8 or UTF-16.
+or tabs as delimiters, in UTF-8 or UTF-16. It can have up to 1,000,000 keys and
+512 MiB, and 1 MiB in a row.
 
 Other columns are ignored with a note, unless they restrict a key. A row is
 skipped if a column such as `status`, `enabled`, `revoked` or `deleted_at` marks
