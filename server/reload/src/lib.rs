@@ -8,6 +8,7 @@
 mod content_hash;
 pub mod events;
 mod fingerprint;
+mod inotify;
 mod load;
 mod reloader;
 mod restart_required;
@@ -225,7 +226,7 @@ struct ReloadWorker {
 impl ReloadWorker {
     fn handle(&mut self, due: Action) -> ReloadOutcome {
         // Watch before reading, so no change in between is missed.
-        let is_new = self.update_watch(due == Action::Poll);
+        let is_new = self.update_watch();
         let fingerprints = FileFingerprints::capture(self.reloader.file(), &self.reloader.listed());
         let is_unchanged =
             fingerprints == self.fingerprints && !is_new && !self.reloader.is_behind();
@@ -235,10 +236,10 @@ impl ReloadWorker {
         }
         let reloaded = self.reloader.reload();
         // The new configuration may list other files, which nobody has watched yet.
-        if self.update_watch(false) { ReloadOutcome::Unstable } else { reloaded }
+        if self.update_watch() { ReloadOutcome::Unstable } else { reloaded }
     }
 
-    fn update_watch(&mut self, retry: bool) -> bool {
-        self.watch.update(self.reloader.file(), &self.reloader.listed(), retry)
+    fn update_watch(&mut self) -> bool {
+        self.watch.update(self.reloader.file(), &self.reloader.listed())
     }
 }

@@ -1,6 +1,6 @@
 //! Watches the file system for configuration changes.
 //!
-//! It watches directories, not files: an editor renames a new file over the old one, and Kubernetes
+//! It watches directories and files: an editor renames a new file over the old one, and Kubernetes
 //! swaps the link `..data`. For a missing path it watches the nearest existing ancestor. It signals
 //! only that something changed. Where watching fails, polling takes over (see `fingerprint.rs`).
 
@@ -11,13 +11,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use notify::event::{AccessKind, AccessMode};
-use notify::{Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _};
 use tokio::sync::Notify;
 use tollgate_config::ratelimit;
 use tollgate_core::time::{Clock, Monotonic};
 
 use crate::events::{self, log};
+use crate::inotify::Inotify;
 
 /// Most directories watched; files in further ones are only polled.
 const DIRS_MAX: usize = 1_000;
@@ -50,7 +49,7 @@ impl ChangeSignal {
 pub(super) struct ConfigWatcher {
     changes: Arc<ChangeSignal>,
     clock: Arc<dyn Clock>,
-    watcher: Option<RecommendedWatcher>,
+    watcher: Option<Inotify>,
     scope: Scope,
     /// The last failure that was logged.
     failure: Option<String>,
@@ -63,25 +62,14 @@ impl ConfigWatcher {
     }
 
     /// Watches what `file` and everything in `listed` depend on now; true if that is not what was
-    /// watched before, so that changes may have gone unnoticed until now. What could not be watched
-    /// is tried again if `retry` says so.
-    pub(super) fn update(&mut self, file: Option<&Path>, listed: &[PathBuf], retry: bool) -> bool {
+    /// watched before, so that changes may have gone unnoticed until now.
+    pub(super) fn update(&mut self, file: Option<&Path>, listed: &[PathBuf]) -> bool {
         let scope = Scope::new(file, listed);
         let is_new = scope != self.scope;
-        let is_due = is_new || (retry && self.failure.is_some());
-        if !is_due {
-            return false;
-        }
-        // Use a new watcher, since a watch follows a renamed directory. Start it before dropping
-        // the old one.
-        let started = self.start(&scope);
-        let failure = match started {
-            Ok((watcher, failure)) => {
-                self.watcher = Some(watcher);
-                failure
-            }
-            Err(error) => Some(error.to_string()),
-        };
+        let mut files = ratelimit::files(listed);
+        files.extend(file.map(ToOwned::to_owned));
+        // A watch follows its inode, so even the same paths may need new ones.
+        let failure = self.watch(&scope, &files).err();
         if failure.is_some() && failure != self.failure {
             let error = failure.as_deref().unwrap_or_default();
             log!(
@@ -95,22 +83,18 @@ impl ConfigWatcher {
         is_new
     }
 
-    fn start(&self, scope: &Scope) -> notify::Result<(RecommendedWatcher, Option<String>)> {
-        let (changes, clock) = (Arc::clone(&self.changes), Arc::clone(&self.clock));
-        let filter = scope.filter();
-        let on_event = move |event: notify::Result<Event>| {
-            if event.map_or(true, |event| filter.matches_event(&event)) {
-                changes.notify(clock.monotonic());
+    fn watch(&mut self, scope: &Scope, files: &[PathBuf]) -> Result<(), String> {
+        let watcher = match &mut self.watcher {
+            Some(watcher) => watcher,
+            none => {
+                let (changes, clock) = (Arc::clone(&self.changes), Arc::clone(&self.clock));
+                let started = Inotify::start(move || changes.notify(clock.monotonic()));
+                none.insert(started.map_err(|error| error.to_string())?)
             }
         };
-        let mut watcher = RecommendedWatcher::new(on_event, notify::Config::default())?;
-        let mut failure = None;
-        for (dir, _) in &scope.dirs {
-            if let Err(error) = watcher.watch(dir, RecursiveMode::NonRecursive) {
-                failure = Some(format!("{}: {error}", dir.display()));
-            }
-        }
-        Ok((watcher, failure))
+        let dirs: Vec<_> = scope.dirs.iter().map(|(dir, _)| dir.as_path()).collect();
+        let filter = scope.filter();
+        watcher.watch(&dirs, files, Box::new(move |path| filter.matches_path(path)))
     }
 }
 
@@ -195,18 +179,6 @@ struct EventFilter {
 }
 
 impl EventFilter {
-    fn matches_event(&self, event: &Event) -> bool {
-        // Reading is an event as well, ours too; the end of writing is one that matters.
-        let is_read = match event.kind {
-            EventKind::Access(AccessKind::Close(AccessMode::Write)) => false,
-            EventKind::Access(_) => true,
-            _ => false,
-        };
-        // Without a path, events were lost.
-        !is_read
-            && (event.paths.is_empty() || event.paths.iter().any(|path| self.matches_path(path)))
-    }
-
     fn matches_path(&self, path: &Path) -> bool {
         let Some(name) = path.file_name() else { return true };
         // Kubernetes' `..data`, and the folders that it leads to.

@@ -1,7 +1,5 @@
 //! Tests of which directories are watched and which events match.
 
-use notify::event::{CreateKind, ModifyKind, RenameMode};
-
 use super::*;
 
 fn filter(file: &str, listed: &[&Path]) -> EventFilter {
@@ -9,16 +7,10 @@ fn filter(file: &str, listed: &[&Path]) -> EventFilter {
     Scope::new(Some(Path::new(file)), &listed).filter()
 }
 
-fn event(kind: EventKind, path: impl AsRef<Path>) -> Event {
-    Event::new(kind).add_path(path.as_ref().to_owned())
-}
-
 #[test]
 fn only_config_paths_match() {
     let dir = tempfile::tempdir().unwrap();
     let filter = filter("etc/tollgate.yaml", &[dir.path(), Path::new("etc/more.yaml")]);
-    let created =
-        |path: &Path| filter.matches_event(&event(EventKind::Create(CreateKind::File), path));
     let own = dir.path().file_name().unwrap();
     for (path, expected) in [
         (Path::new("etc/tollgate.yaml"), true),
@@ -30,7 +22,7 @@ fn only_config_paths_match() {
         (&dir.path().join(".any.yaml.swp"), false),
         (&dir.path().with_file_name(own), true),
     ] {
-        assert_eq!(created(path), expected, "{}", path.display());
+        assert_eq!(filter.matches_path(path), expected, "{}", path.display());
     }
 }
 
@@ -41,20 +33,8 @@ fn relative_directory_paths_match() {
     for dir in ["src", "./src", "src/../src"].map(Path::new) {
         let filter = filter("tollgate.yaml", &[dir]);
         let path = here.join(dir).join("any.yaml");
-        let created = event(EventKind::Create(CreateKind::File), &path);
-        assert!(filter.matches_event(&created), "{}", path.display());
+        assert!(filter.matches_path(&path), "{}", path.display());
     }
-}
-
-#[test]
-fn ignores_reads_but_not_lost_events() {
-    let filter = filter("tollgate.yaml", &[]);
-    let matches_kind = |kind| filter.matches_event(&event(kind, "./tollgate.yaml"));
-    assert!(!matches_kind(EventKind::Access(AccessKind::Open(AccessMode::Any))));
-    assert!(!matches_kind(EventKind::Access(AccessKind::Close(AccessMode::Read))));
-    assert!(matches_kind(EventKind::Access(AccessKind::Close(AccessMode::Write))));
-    assert!(matches_kind(EventKind::Modify(ModifyKind::Name(RenameMode::To))));
-    assert!(filter.matches_event(&Event::new(EventKind::Other)));
 }
 
 #[cfg(unix)]
