@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_util::future::join3;
 use tokio::time::{self, MissedTickBehavior, interval, sleep, timeout};
-use tollgate_core::text::counted;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{CanaryVerdict, Concern, IntervalStats, Phase, Rollout};
 use tollgate_edge::RouteTable;
@@ -17,10 +16,11 @@ use tollgate_telemetry::metrics::{self, RolloutGauges};
 
 use super::command::describe;
 use super::follow::{RolloutFollower, collect_reports};
+use super::outage::{self, Cause, OutageCheck};
 use super::reconcile::reconcile;
+use super::verdicts::{ROLL_BACK, log_verdict, reason};
 use crate::decide::Decider;
 use crate::edge_control::attached_edges::AttachedEdges;
-use crate::events::{self, log};
 
 /// How often records are polled: an abort reaches all nodes within this plus the cluster's
 /// heartbeat.
@@ -45,9 +45,6 @@ const REPORTS_DELAY: Duration = Duration::from_secs(2);
 /// How long startup waits for its changes to the records, and the delay after a failed change.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Verdict name for a rollback, by evaluation or by an edge's brake.
-const ROLL_BACK: &str = "roll_back";
-
 /// Evaluates rollouts while it is polled.
 pub struct RolloutController {
     registry: Arc<Registry>,
@@ -67,7 +64,6 @@ pub struct RolloutController {
 }
 
 /// This node's timing of one epoch.
-#[derive(Clone, Copy)]
 struct Interval {
     epoch: u64,
     /// When this node first saw the epoch, and when it last looked.
@@ -75,6 +71,8 @@ struct Interval {
     seen: Monotonic,
     /// The part of that time in which the cluster worked.
     observed: Duration,
+    /// Present once an edge has braked.
+    outage: Option<OutageCheck>,
 }
 
 impl RolloutController {
@@ -196,8 +194,8 @@ impl RolloutController {
 
     async fn evaluate(&mut self, rollout: &RolloutRecord, observed: &[EdgeReport], now: Monotonic) {
         let RolloutRecord { name, state, plan, .. } = rollout;
-        let interval = self.time_interval(rollout, now);
-        let waited = now.since(interval.since);
+        let Interval { since, observed: elapsed, .. } = *self.time_interval(rollout, now);
+        let waited = now.since(since);
         let is_braked =
             |one: &&EdgeReport| one.rollout == *name && one.epoch == state.epoch && one.is_braked;
         // An edge that sees only one client cannot know that other edges have more.
@@ -209,7 +207,14 @@ impl RolloutController {
         let mut braked = observed.iter().filter(is_braked).peekable();
         let is_any_braked = braked.peek().is_some();
         if let Some(report) = braked.find(is_confirmed) {
-            return self.confirm_brake(rollout, report).await;
+            let check = &mut self.time_interval(rollout, now).outage;
+            let check = check.get_or_insert_with(|| OutageCheck::new(report, now));
+            let latest = observed.iter().filter(is_braked).find(|one| one.edge == check.edge);
+            return match check.cause(state, latest, now) {
+                Cause::Unknown => {}
+                Cause::Canary => self.confirm_brake(rollout, report).await,
+                Cause::Outage(concern) => self.release_brake(rollout, concern, elapsed).await,
+            };
         }
         // A rollout no longer configured here is evaluated by nodes that still have it.
         let configured = Arc::clone(&self.decider.active().authorization.rollouts);
@@ -220,8 +225,7 @@ impl RolloutController {
         if state.phase != Phase::Progressing || waited < least + self.jitter(plan.interval) {
             return;
         }
-        let (state, stats) =
-            (state.aged(interval.observed), self.registry.reported_stats(name, state.epoch));
+        let (state, stats) = (state.aged(elapsed), self.registry.reported_stats(name, state.epoch));
         let analysis = match state.evaluate(plan, &stats) {
             // Only a new epoch releases the brake, and lets that edge's requests count again.
             CanaryVerdict::Wait | CanaryVerdict::Promote if is_any_braked => {
@@ -242,18 +246,19 @@ impl RolloutController {
     }
 
     /// Updates the timing of a rollout's epoch, and returns it.
-    fn time_interval(&mut self, rollout: &RolloutRecord, now: Monotonic) -> Interval {
+    fn time_interval(&mut self, rollout: &RolloutRecord, now: Monotonic) -> &mut Interval {
         let epoch = rollout.state.epoch;
-        let new = Interval { epoch, since: now, seen: now, observed: Duration::ZERO };
-        let interval = self.intervals.entry(Arc::clone(&rollout.name)).or_insert(new);
+        let new =
+            || Interval { epoch, since: now, seen: now, observed: Duration::ZERO, outage: None };
+        let interval = self.intervals.entry(Arc::clone(&rollout.name)).or_insert_with(new);
         if interval.epoch != epoch {
-            *interval = new;
+            *interval = new();
         }
         let gap = now.since(std::mem::replace(&mut interval.seen, now));
         if self.registry.records_age().is_some_and(|age| age.max(gap) <= STALENESS_MAX) {
             interval.observed += gap;
         }
-        *interval
+        interval
     }
 
     /// Rolls back after an edge's emergency brake.
@@ -266,6 +271,20 @@ impl RolloutController {
         );
         if self.write(rollout, rollout.state.rolled_back(), reason).await {
             metrics::count_verdict(&rollout.name, ROLL_BACK);
+        }
+    }
+
+    /// Holds a rollout whose emergency brake was caused by an outage of both versions.
+    async fn release_brake(&self, rollout: &RolloutRecord, concern: Concern, elapsed: Duration) {
+        let configured = Arc::clone(&self.decider.active().authorization.rollouts);
+        let deadline = rollout.find_in(&configured).and_then(|rollout| rollout.deadline);
+        let (next, verdict) = outage::hold(rollout, concern, elapsed, deadline);
+        let mut reason = format!("both versions are failing: {concern}");
+        if let CanaryVerdict::RollBack(deadline) = verdict {
+            reason = format!("{deadline}: {reason}");
+        }
+        if self.write(rollout, next, reason.clone()).await {
+            log_verdict(rollout, &verdict, &reason, rollout.state.held_for.saturating_add(elapsed));
         }
     }
 
@@ -319,55 +338,6 @@ pub fn audit_change(
     });
 }
 
-fn log_verdict(rollout: &RolloutRecord, verdict: &CanaryVerdict, reason: &str, held_for: Duration) {
-    let (name, dry_run) = (&*rollout.name, rollout.plan.is_dry_run);
-    if !dry_run {
-        metrics::count_verdict(name, verdict_name(verdict));
-    }
-    log!(
-        events::ROLLOUT_VERDICT,
-        rollout = name,
-        verdict = verdict_name(verdict),
-        dry_run,
-        "rollout step evaluated: {reason}"
-    );
-    if *verdict == CanaryVerdict::RollBack(Concern::Deadline) && !dry_run {
-        log!(
-            events::ROLLOUT_DEADLINE_EXCEEDED,
-            rollout = name,
-            held_seconds = held_for.as_secs(),
-            "canary rolled back: {reason}"
-        );
-    }
-}
-
 fn table(decider: &Decider) -> Arc<RouteTable> {
     Arc::clone(&decider.active().authorization.table)
-}
-
-const fn verdict_name(verdict: &CanaryVerdict) -> &'static str {
-    match verdict {
-        CanaryVerdict::Wait => "wait",
-        CanaryVerdict::Hold(_) => "hold",
-        CanaryVerdict::Promote => "promote",
-        CanaryVerdict::RollBack(_) => ROLL_BACK,
-    }
-}
-
-fn reason(verdict: &CanaryVerdict, stats: &IntervalStats, requests_min: u64) -> String {
-    let IntervalStats { stable, canary, .. } = stats;
-    match verdict {
-        CanaryVerdict::Hold(concern) | CanaryVerdict::RollBack(concern) => concern.to_string(),
-        CanaryVerdict::Wait => format!(
-            "not enough traffic to evaluate the canary: {}, but `min_requests` is {requests_min}",
-            counted(canary.requests, "request")
-        ),
-        CanaryVerdict::Promote => format!(
-            "the canary served {} with {} errors; the stable version served {} with {} errors",
-            counted(canary.requests, "request"),
-            canary.error_share(),
-            stable.requests,
-            stable.error_share(),
-        ),
-    }
 }

@@ -13,11 +13,13 @@
 mod command;
 mod controller;
 mod follow;
+mod outage;
 mod reconcile;
 #[cfg(test)]
 mod reconcile_tests;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 
 pub use self::command::{ChangeError, RolloutCommand, phase};
 pub use self::controller::{RolloutController, audit_change};

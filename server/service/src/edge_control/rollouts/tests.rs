@@ -135,6 +135,36 @@ fn edge_brake_aborts_the_rollout() {
 }
 
 #[test]
+fn full_weight_brake_checks_stable_version() {
+    for (last, stable, phase, weight) in [
+        (Change::Promote, (50, 50), Phase::Progressing, "50%"),
+        (Change::SetWeight(Weight::ALL), (50, 50), Phase::Paused, "100%"),
+        (Change::Promote, (50, 1), Phase::RolledBack, "0%"),
+        (Change::Promote, (0, 0), Phase::RolledBack, "0%"),
+    ] {
+        let mut fixture = Fixture::new();
+        fixture.apply(RolloutCommand::Start).unwrap();
+        fixture.apply(RolloutCommand::Change(Change::Promote)).unwrap();
+        let epoch = fixture.apply(RolloutCommand::Change(last)).unwrap().state.epoch;
+        for (requests, errors) in [(0, 0), stable] {
+            assert_eq!(fixture.record().state.epoch, epoch);
+            let mut stats = IntervalStats::default();
+            (stats.canary.requests, stats.canary.errors) = (100, 100);
+            // Successes from before the outage must not count.
+            (stats.stable.requests, stats.stable.errors) = (500 + requests, errors);
+            let (edge, rollout) = ("7".into(), NAME.into());
+            fixture.edge.report(vec![EdgeReport { edge, rollout, epoch, stats, is_braked: true }]);
+            fixture.run_for(6);
+        }
+        let state = fixture.record().state;
+        assert_eq!(
+            (state.phase, &*state.weight.to_string(), state.epoch),
+            (phase, weight, epoch + 1)
+        );
+    }
+}
+
+#[test]
 fn nodes_evaluate_each_interval_once() {
     let mut fixture = Fixture::new();
     let before = fixture.apply(RolloutCommand::Start).unwrap().state.epoch;
