@@ -59,6 +59,13 @@ pub fn stopping(time_max: Duration) {
     notify(&[NotifyState::Stopping, status, NotifyState::Custom(&extension)]);
 }
 
+/// Makes another process of the unit its main process, so that this one can exit.
+pub fn hand_over(pid: u32) {
+    IS_STOPPING.store(true, Ordering::Relaxed);
+    // systemd has ignored that process's own report, if it came first.
+    notify(&[NotifyState::MainPid(pid), NotifyState::Ready, NotifyState::Status(SERVING)]);
+}
+
 /// Keeps the watchdog from restarting the process, for as long as it is polled. Never returns.
 pub async fn feed_watchdog() {
     let Some(interval) = sd_notify::watchdog_enabled().filter(|interval| !interval.is_zero())

@@ -79,8 +79,8 @@ it accepts connections, and the old process drains and exits with 0.
 
 Nothing changes if the configuration is invalid, or if it has none of the
 running edge's addresses in `listeners.edge`. If the new process exits before
-the third step, the old one keeps serving but is no longer reachable by
-`tollgate` commands. If no edge is running, the new one starts normally.
+the third step, the old one keeps serving. If no edge is running, the new one
+starts normally.
 
 Settings that need a restart take effect. New addresses are opened, and removed
 addresses close when the old process exits. The old process keeps its
@@ -88,9 +88,9 @@ connections for at most `node.drain_timeout`, then closes them, including
 WebSockets and streams.
 
 Both processes need the same machine, network namespace, user and admin socket
-path. systemd and container runtimes stop all processes of a unit when its first
-process exits. Start the new edge as a separate unit, and replace containers
-behind a load balancer.
+path. In a systemd unit with `Type=notify`, send SIGUSR2 to the main process,
+which then starts its successor. A container stops with its first process, so
+replace containers behind a load balancer.
 
 Examples:
   tollgate edge --config tollgate.yaml

@@ -10,7 +10,7 @@
 //! The new process first inspects the old one's sockets through a second path, which changes
 //! nothing. If it would take none of their addresses, the old process is an unrelated edge.
 //!
-//! A failure before READY leaves the old process as it was, except for its admin socket. Nodes
+//! A failure before READY leaves the old process as it was, with its admin socket again. Nodes
 //! cannot restart this way: their counters live in the process, or in the cluster that they leave.
 
 use std::io::{self, IoSlice, IoSliceMut, Write as _};
@@ -27,9 +27,10 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 use tokio::io::AsyncReadExt as _;
+use tokio::sync::watch;
 use tollgate_admin_api::socket::{self, AdminSocket, SocketError};
-use tollgate_runtime::drain::Drain;
 
+use super::successor::Successor;
 use crate::events::{self, log};
 
 /// The preamble sent with the sockets; another version may send others.
@@ -177,6 +178,7 @@ impl InheritedSockets {
 #[derive(Debug)]
 pub(super) struct HotRestart {
     sockets: Vec<TcpListener>,
+    successor: Successor,
 }
 
 impl HotRestart {
@@ -184,12 +186,13 @@ impl HotRestart {
     pub(super) fn new(edge: &[TcpListener], admin: &TcpListener) -> io::Result<Self> {
         let (first, others) = edge.split_at(edge.len().min(1));
         let all = first.iter().chain([admin]).chain(others);
-        Ok(Self { sockets: all.map(TcpListener::try_clone).collect::<io::Result<_>>()? })
+        let sockets = all.map(TcpListener::try_clone).collect::<io::Result<_>>()?;
+        Ok(Self { sockets, successor: Successor::listen()? })
     }
 
-    /// Returns once another process accepts in place of this one. The given drain starts when the
-    /// sockets are sent.
-    pub(super) async fn wait_for_successor(self, sockets_sent: &Drain) {
+    /// Returns once another process accepts in place of this one. `sockets_sent` is true from when
+    /// a successor has the sockets, unless it fails.
+    pub(super) async fn wait_for_successor(mut self, sockets_sent: &watch::Sender<bool>) {
         match self.serve(sockets_sent).await {
             Ok(()) => {}
             Err(error) => {
@@ -201,7 +204,7 @@ impl HotRestart {
         }
     }
 
-    async fn serve(&self, sockets_sent: &Drain) -> anyhow::Result<()> {
+    async fn serve(&mut self, sockets_sent: &watch::Sender<bool>) -> anyhow::Result<()> {
         // The one that this process took over from may still have them.
         let (inspection, _inspection_file) =
             bind_when_free(&inspection_path(), PEER_TIMEOUT).await?.into_parts();
@@ -214,6 +217,7 @@ impl HotRestart {
             let (mut stream, is_inspection) = tokio::select! {
                 accepted = listener.accept() => (accepted?.0, false),
                 accepted = inspection.accept() => (accepted?.0, true),
+                () = self.successor.supervise() => continue,
             };
             if socket::admitted_uid(&stream, owner).is_none() {
                 log!(
@@ -235,11 +239,15 @@ impl HotRestart {
             if is_inspection {
                 continue;
             }
-            sockets_sent.start();
+            sockets_sent.send_replace(true);
             let ack = tokio::time::timeout(PEER_TIMEOUT, stream.read_u8()).await;
             if let Ok(Ok(READY)) = ack {
+                if let Some(pid) = stream.peer_cred().ok().and_then(|peer| peer.pid()) {
+                    self.successor.promote(pid.unsigned_abs());
+                }
                 return Ok(());
             }
+            sockets_sent.send_replace(false);
             log!(
                 events::HOT_RESTART_FAILED,
                 "hot restart failed: the new edge did not become ready; this edge keeps serving"

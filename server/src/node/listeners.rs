@@ -62,8 +62,8 @@ pub(super) struct ListenerDeps {
     pub(super) callers: DrainSignal,
     /// Drains admin, which stays up to report the others' shutdown.
     pub(super) operators: DrainSignal,
-    /// Ends the admin socket.
-    pub(super) admin_socket: DrainSignal,
+    /// Whether the admin socket is released for a successor.
+    pub(super) admin_socket: tokio::sync::watch::Receiver<bool>,
     /// The attached standalone edges.
     pub(super) attached: Arc<AttachedEdges>,
     /// The edge's decider. With a remote one, the process serves only the edge.
@@ -144,7 +144,8 @@ impl Listeners {
             AdminConnections { handler, http1: bounds, budget, acceptor, draining: operators };
         let page_address = page.as_ref().map(|(address, _)| *address);
         register(&api, addresses, socket.as_ref(), page_address, shares, &renewals);
-        let socket = socket.map(|socket| SocketServer::start(socket, admin.clone(), admin_socket));
+        let ends = admin.draining.clone();
+        let socket = socket.map(|it| SocketServer::start(it, admin.clone(), ends, admin_socket));
         let limits = options("core", config.node.worker_count(), shares.decide);
         let decide = addresses.decide.is_some().then(|| Cores::start(limits, decide));
         let http = addresses

@@ -19,6 +19,7 @@ mod shutdown;
 mod sockets;
 mod startup_listener;
 mod startup_warnings;
+mod successor;
 mod telemetry;
 mod tick;
 

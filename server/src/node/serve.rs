@@ -110,7 +110,7 @@ pub(super) async fn serve(
         attached: Arc::clone(&attached),
         callers: shutdown.callers.watch(),
         operators: shutdown.operators.watch(),
-        admin_socket: shutdown.admin_socket.watch(),
+        admin_socket: shutdown.admin_socket.subscribe(),
         managed: start.certificate.0,
         decided_by: start.rollouts.decided_by(),
     };
@@ -168,7 +168,7 @@ async fn finish(
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
     tokio::join!(decider.leases().return_all(), decider.backlog().stop(costs.as_deref(), sender));
-    shutdown.stop_admin();
+    shutdown.operators.start();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await
 }

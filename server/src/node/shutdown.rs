@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tollgate_cluster::ReplicatedLedger;
 use tollgate_config::Node;
 use tollgate_listen::state::HealthState;
@@ -30,8 +31,8 @@ const CLEANUP_MAX: Duration = Duration::from_secs(30);
 /// The phases of shutdown, each of which starts once.
 #[derive(Debug, Default)]
 pub(super) struct Shutdown {
-    /// Another process is about to take over: the admin socket is free for it.
-    pub(super) admin_socket: Drain,
+    /// True while the admin socket is free for another process that takes over.
+    pub(super) admin_socket: watch::Sender<bool>,
     /// The other process has taken over and serves operators.
     pub(super) handed_over: Drain,
     /// The cluster has removed this member, which can rejoin only as a new process.
@@ -42,12 +43,6 @@ pub(super) struct Shutdown {
 }
 
 impl Shutdown {
-    /// Stops the admin listener and socket, last of all.
-    pub(super) fn stop_admin(&self) {
-        self.operators.start();
-        self.admin_socket.start();
-    }
-
     /// Waits for a reason to stop, then runs shutdown until callers are no longer accepted.
     pub(super) async fn run(
         &self,

@@ -5,12 +5,16 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use rustix::process::{self, Pid, kill_process};
 use tempfile::TempDir;
 use tokio::net::UnixDatagram;
-use tollgate_tests::binary;
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Tollgate};
+use tollgate_tests::wait::{self, Probe};
+use tollgate_tests::{binary, http, startup};
+
+use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const WATCHDOG_MICROSECONDS: &str = "400000";
@@ -85,6 +89,50 @@ async fn node_reports_start_reload_and_stop() -> anyhow::Result<()> {
     ensure!(manager.expect("READY=1").await? != serving, "the status hides the invalid file");
 
     tokio::try_join!(node.stop(), manager.expect("STOPPING=1")).map(drop)
+}
+
+/// An edge that another edge has started. Dropped, it is killed.
+struct Successor(Pid);
+
+impl Drop for Successor {
+    fn drop(&mut self) {
+        let _ = kill_process(self.0, process::Signal::KILL);
+    }
+}
+
+#[tokio::test]
+async fn edge_hands_its_unit_to_successor() -> anyhow::Result<()> {
+    let routes = "routes: [{id: a, auth: none, direct_response: {body: ok}}]\n";
+    let node = Tollgate::builder().sections(routes).start().await?;
+    let dir = config_dir_with(node.decide_addr(), &format!("{routes}upstreams:\n"))?;
+    let (manager, file) = (Manager::bind()?, dir.path().join("edge.yaml"));
+    let mut command = binary::command()?;
+    command.args(["edge", "--take-over", "--config"]).arg(&file);
+    command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
+    command.env("NOTIFY_SOCKET", manager.path());
+    let mut edge = StandaloneEdge::start_with(command).await?;
+    let first = Pid::from_raw(edge.process.pid().try_into()?).context("no process")?;
+
+    let config = fs::read(&file)?;
+    fs::write(&file, "limits: 7")?;
+    kill_process(first, process::Signal::USR2)?;
+    wait::until("the failure", TIMEOUT, async || {
+        match startup::events(&edge.process, "hot_restart_failed").is_empty() {
+            true => Probe::NotYet(edge.process.log_tail()),
+            false => Probe::Ready(()),
+        }
+    })
+    .await?;
+
+    fs::write(&file, config)?;
+    kill_process(first, process::Signal::USR2)?;
+    let message = manager.expect("MAINPID=").await?;
+    let pid = message.lines().find_map(|line| line.strip_prefix("MAINPID=")?.parse().ok());
+    let successor = Successor(pid.and_then(Pid::from_raw).context(message)?);
+    edge.process.kill()?;
+    ensure!(successor.0 != first);
+    ensure!(http::get(edge.address, "/", &[]).await?.status == 200);
+    Ok(())
 }
 
 #[tokio::test]

@@ -292,6 +292,31 @@ async fn hot_restart_passes_every_listener() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn failed_successor_returns_the_admin_socket() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    let node = Tollgate::builder().sections(&sections(upstream.address())).start().await?;
+    let dir = config_dir(node.decide_addr(), upstream.address())?;
+    let edge = StandaloneEdge::start(&dir, &[]).await?;
+    // This fails only after the new process has bound the admin socket.
+    let taken = format!("edge: {{additional_addresses: [{{address: '{}'}}], ", upstream.address());
+    let file = dir.path().join("edge.yaml");
+    fs::write(&file, fs::read_to_string(&file)?.replace("edge: {", &taken))?;
+    for _ in 0..2 {
+        ensure!(StandaloneEdge::start(&dir, &["--take-over"]).await.is_err());
+        wait::until("the admin socket", TIMEOUT, async || {
+            match std::os::unix::net::UnixStream::connect(dir.path().join("admin.sock")) {
+                Ok(_) if !startup::events(&edge.process, "hot_restart_failed").is_empty() => {
+                    Probe::Ready(())
+                }
+                _ => Probe::NotYet(edge.process.log_tail()),
+            }
+        })
+        .await?;
+    }
+    Ok(())
+}
+
 /// Two edges of one user have the same admin socket path by default.
 #[tokio::test]
 async fn take_over_spares_an_unrelated_edge() -> anyhow::Result<()> {

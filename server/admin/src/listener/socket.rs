@@ -2,13 +2,13 @@
 //! a scrape on the TCP listener.
 
 use std::io;
-use std::os::unix::net::UnixListener;
+use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tokio::runtime::LocalOptions;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
 use tollgate_admin_api::socket::{AdminSocket, admitted_uid};
 use tollgate_registry::access::PeerIdentity;
@@ -24,6 +24,9 @@ pub const CONNECTIONS_MAX: usize = 32;
 /// The pause after an accept that failed for want of resources.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(10);
 
+/// The time between attempts to bind a released path again.
+const RECLAIM_INTERVAL: Duration = Duration::from_millis(50);
+
 /// How long a drain waits for answers in flight; a scan takes far less.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
@@ -35,7 +38,8 @@ pub struct SocketServer {
 }
 
 impl SocketServer {
-    /// Serves `socket` with `serve` on a new thread.
+    /// Serves `socket` with `serve` on a new thread. While `is_released` is true, its path is free
+    /// for the successor of a hot restart.
     ///
     /// # Errors
     /// If the system refuses the thread or its runtime.
@@ -43,16 +47,14 @@ impl SocketServer {
         socket: AdminSocket,
         serve: AdminConnections,
         draining: DrainSignal,
+        is_released: watch::Receiver<bool>,
     ) -> io::Result<Self> {
         let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let permits = Arc::clone(&free);
         let run = move || -> io::Result<()> {
             let mut builder = tokio::runtime::Builder::new_current_thread();
             let runtime = builder.enable_all().build_local(LocalOptions::default())?;
-            let owner = socket.user();
-            // The socket file is removed when the thread ends.
-            let (listener, _file) = socket.into_parts();
-            runtime.block_on(accept(listener, owner, &serve, &permits, &draining))
+            runtime.block_on(run(socket, &serve, &permits, &draining, is_released))
         };
         let thread =
             std::thread::Builder::new().name("admin-socket".to_owned()).spawn(move || {
@@ -91,21 +93,64 @@ impl SocketConnections {
     }
 }
 
-async fn accept(
-    listener: UnixListener,
-    owner: u32,
+async fn run(
+    socket: AdminSocket,
     serve: &AdminConnections,
     free: &Arc<Semaphore>,
     draining: &DrainSignal,
+    mut is_released: watch::Receiver<bool>,
 ) -> io::Result<()> {
-    let listener = tokio::net::UnixListener::from_std(listener)?;
     let connections = TaskTracker::new();
+    let path = socket.path().to_owned();
+    let serving = async {
+        let mut socket = socket;
+        loop {
+            tokio::select! {
+                result = accept(socket, serve, free, &connections) => return result,
+                Ok(_) = is_released.wait_for(|it| *it) => {}
+            }
+            socket = reclaim(&path, &is_released).await;
+        }
+    };
+    tokio::select! {
+        result = serving => result?,
+        () = draining.started() => {}
+    }
+    connections.close();
+    if tokio::time::timeout(DRAIN_MAX, connections.wait()).await.is_err() {
+        log!(
+            events::DRAIN_CUT_OFF,
+            connections = connections.len(),
+            "drain timed out; closing the remaining admin socket connections"
+        );
+    }
+    Ok(())
+}
+
+/// Binds `path` again, once a successor has failed and no longer holds it.
+async fn reclaim(path: &Path, is_released: &watch::Receiver<bool>) -> AdminSocket {
     loop {
-        let accepted = tokio::select! {
-            () = draining.started() => break,
-            accepted = listener.accept() => accepted,
-        };
-        let stream = match accepted {
+        tokio::time::sleep(RECLAIM_INTERVAL).await;
+        if !*is_released.borrow()
+            && let Ok(socket) = AdminSocket::bind(path)
+        {
+            return socket;
+        }
+    }
+}
+
+/// Accepts connections until it is dropped, which removes the socket's file.
+async fn accept(
+    socket: AdminSocket,
+    serve: &AdminConnections,
+    free: &Arc<Semaphore>,
+    connections: &TaskTracker,
+) -> io::Result<()> {
+    let owner = socket.user();
+    let (listener, _file) = socket.into_parts();
+    let listener = tokio::net::UnixListener::from_std(listener)?;
+    loop {
+        let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
                 log!(events::ACCEPT_FAILED, %error, "cannot accept an admin socket connection");
@@ -135,14 +180,4 @@ async fn accept(
             drop(permit);
         });
     }
-    drop(listener);
-    connections.close();
-    if tokio::time::timeout(DRAIN_MAX, connections.wait()).await.is_err() {
-        log!(
-            events::DRAIN_CUT_OFF,
-            connections = connections.len(),
-            "drain timed out; closing the remaining admin socket connections"
-        );
-    }
-    Ok(())
 }
