@@ -88,7 +88,10 @@ impl NativeFixture {
         let mut keys = Vec::new();
         let now = self.decider.now();
         let mut keep = |key, text: &str| keys.push((key, text.to_owned()));
-        self.decider.ledger().own().visit(now, |slot, _| keep(slot.key, slot.text));
+        self.decider
+            .ledger()
+            .own()
+            .visit(now, &Default::default(), |slot, _| keep(slot.key, slot.text));
         let (active, now) = (self.decider.active(), self.decider.now());
         for (key, text) in keys {
             let Some((domain, entries)) = Label::parse(&text) else { continue };

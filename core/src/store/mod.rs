@@ -14,6 +14,7 @@ mod eviction;
 #[cfg(test)]
 mod fixtures;
 mod holds;
+mod key_range;
 mod leases;
 #[cfg(test)]
 mod limit_change_tests;
@@ -40,6 +41,7 @@ pub use cold_start::{ColdStart, SlotOrigin};
 pub use durable::Balance;
 pub(crate) use durable::TopUpError;
 pub use holds::HeldHits;
+pub use key_range::KeyRange;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
 pub use restart::{adopt, merge};

@@ -291,7 +291,7 @@ impl Shard {
         (0..self.cell_count()).filter_map(|at| self.view(at)).chain(durable)
     }
 
-    fn view(&self, at: u16) -> Option<Slot<'_>> {
+    pub(super) fn view(&self, at: u16) -> Option<Slot<'_>> {
         let slot = self.slots.at(at)?;
         Some(Slot {
             key: slot.key,

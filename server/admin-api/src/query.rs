@@ -2,6 +2,10 @@
 
 use tollgate_core::key::Key;
 
+/// The most rows in a page of counters or reservations. Nothing keeps those in order, so each page
+/// scans all of them. At this size, a scan of a million costs less than the page's rows.
+pub const SCANNED_ROWS_MAX: usize = 20_000;
+
 /// A query's value, encoded so that a node reads it back.
 pub fn encode(value: &str) -> String {
     let mut text = String::with_capacity(value.len());

@@ -16,14 +16,22 @@ impl<R: Ord + Copy, T> TopK<R, T> {
 
     /// Calls `entry` only if the rank is low enough, because filtering and copying cost more.
     pub(crate) fn offer(&mut self, rank: R, entry: impl FnOnce() -> Option<T>) {
-        let is_full = self.entries.len() > self.count;
-        if is_full && self.entries.last_key_value().is_some_and(|(last, _)| rank >= *last) {
+        let bound = self.bound();
+        if bound.is_some_and(|bound| rank >= bound) {
             return;
         }
         let Some(entry) = entry() else { return };
-        if self.entries.insert(rank, entry).is_none() && is_full {
+        if self.entries.insert(rank, entry).is_none() && bound.is_some() {
             self.entries.pop_last();
         }
+    }
+
+    /// The rank from which no entry is kept any more.
+    pub(crate) fn bound(&self) -> Option<R> {
+        if self.entries.len() <= self.count {
+            return None;
+        }
+        self.entries.last_key_value().map(|(last, _)| *last)
     }
 
     /// The entries by rank, and whether there were more.

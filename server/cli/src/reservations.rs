@@ -151,7 +151,8 @@ impl ReservationsArgs {
                     filter.key(),
                     encode(&filter.address()),
                 );
-                let request = ListRequest::paged(target, "reservations", *limit, after.as_deref());
+                let request =
+                    ListRequest::paged(target, "reservations", *limit, after.as_deref()).scanned();
                 let names = |page: &Reservations| ids(&page.reservations);
                 self.reach.list(*watch, &request, names, list)?;
             }

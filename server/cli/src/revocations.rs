@@ -149,6 +149,7 @@ impl RevocationsArgs {
                     target: format!("/v1/revocations?issuer={issuer}&user={user}"),
                     field: "revocations",
                     takes_limit: true,
+                    is_scanned: false,
                     rows_max: *n,
                     after: after.as_deref(),
                     remedy: "narrow the list with `--issuer` or `--user`",

@@ -12,6 +12,7 @@ mod search;
 mod slot_copy;
 pub(crate) mod usage;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
@@ -20,7 +21,7 @@ use tollgate_admin_api::view::{CounterRow, Counters};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
-use tollgate_core::store::{FULL, Slot};
+use tollgate_core::store::{FULL, KeyRange, Slot};
 use tollgate_registry::Registry;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
@@ -100,9 +101,9 @@ impl CounterHandler<'_> {
     pub(crate) async fn top(self, by: SortBy, count: usize) -> Result<Counters, DecideError> {
         let active = self.decider.active();
         let mut best = TopK::new(count);
-        scan::visit_all(self.decider, Groups::ALL, |slot, holders, now| {
+        scan::visit_all(self.decider, Groups::ALL, None, |slot, holders, now| {
             if holders.is_none() && slot.bucket.is_expired(now) {
-                return;
+                return None;
             }
             let held = holders.map_or(0, |it| it.hits);
             let measure = match by {
@@ -110,6 +111,7 @@ impl CounterHandler<'_> {
                 SortBy::Fill => holders.map_or(slot.fill, |it| it.fill(slot.bucket, now)).into(),
             };
             best.offer((u64::MAX - measure, slot.key), || Some(SlotCopy::new(slot, holders, now)));
+            None
         })
         .await?;
         let (copies, more) = best.finish();
@@ -134,7 +136,8 @@ impl CounterHandler<'_> {
             ledger.bucket(key)?;
         }
         let mut found = None;
-        scan::visit(ledger, self.decider.now(), Some(key), |slot, holders, now| {
+        let range = Cell::new(KeyRange::only(key));
+        scan::visit(ledger, self.decider.now(), &range, |slot, holders, now| {
             found = Some(SlotCopy::new(slot, holders, now));
         });
         self.rows(ledger, caller, &[found?]).pop()
@@ -255,7 +258,7 @@ async fn first_keys(
     let mut unseen = search.denied.clone();
     let mut offer = |slot: &Slot<'_>, holders: Option<Holders>, is_denied: bool, now| {
         if after.is_some_and(|after| slot.key <= after) {
-            return;
+            return best.bound();
         }
         let is_full =
             || slot.fill == FULL || holders.is_some_and(|it| it.fill(slot.bucket, now) == FULL);
@@ -266,9 +269,10 @@ async fn first_keys(
                 && is_wanted(slot.text)
         };
         best.offer(slot.key, || is_candidate().then(|| SlotCopy::new(slot, holders, now)));
+        best.bound()
     };
-    scan::visit_all(decider, groups, |slot, holders, now| {
-        offer(slot, holders, unseen.remove(&slot.key).is_some(), now);
+    scan::visit_all(decider, groups, after, |slot, holders, now| {
+        offer(slot, holders, unseen.remove(&slot.key).is_some(), now)
     })
     .await?;
     // The counter of a short window is freed within seconds of a denial.

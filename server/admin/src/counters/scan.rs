@@ -3,6 +3,7 @@
 //! A concurrency limit never has a slot in the store, and a budget has none before its first
 //! settlement. Their labels and quotas are in the open reservations, whose number is bounded.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use tollgate_core::bucket::Bucket;
@@ -10,7 +11,7 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
 use tollgate_core::reservation::ReservationKind;
-use tollgate_core::store::{FULL, Slot};
+use tollgate_core::store::{FULL, KeyRange, Slot};
 use tollgate_core::time::Now;
 use tollgate_service::decide::{DecideError, Decider};
 use tollgate_service::ledger::{Groups, LedgerView};
@@ -34,26 +35,31 @@ impl Holders {
     }
 }
 
-/// Visits every counter of these groups, with its holders and its time.
+/// Visits the counters of these groups after a key, with their holders and their time. `each`
+/// returns the last key that it still needs, if it knows.
 pub(super) async fn visit_all(
     decider: &Decider,
     groups: Groups,
-    mut each: impl FnMut(&Slot<'_>, Option<Holders>, Now),
+    after: Option<Key>,
+    mut each: impl FnMut(&Slot<'_>, Option<Holders>, Now) -> Option<Key>,
 ) -> Result<(), DecideError> {
-    Ok(decider
-        .ledger()
-        .scan(groups, |ledger| visit(ledger, decider.now(), None, &mut each))
-        .await?)
+    let visit_part = |ledger: &LedgerView<'_>| {
+        let range = Cell::new(KeyRange { after, last: None });
+        visit(ledger, decider.now(), &range, |slot, holders, now| {
+            range.set(KeyRange { after, last: each(slot, holders, now) });
+        });
+    };
+    Ok(decider.ledger().scan(groups, visit_part).await?)
 }
 
-/// The same for a part of the ledger, or `only` one counter. `now` is the time of a single node.
+/// The same for a part of the ledger. `now` is the time of a single node.
 pub(super) fn visit(
     ledger: &LedgerView<'_>,
     now: Now,
-    only: Option<Key>,
+    range: &Cell<KeyRange>,
     mut visit: impl FnMut(&Slot<'_>, Option<Holders>, Now),
 ) {
-    let is_wanted = |key| only.is_none_or(|only| only == key);
+    let is_wanted = |key| range.get().contains(key);
     let mut held = BTreeMap::new();
     ledger.visit_reservations(|one| {
         let is_request = one.reservation.kind != ReservationKind::Api;
@@ -68,11 +74,11 @@ pub(super) fn visit(
             }
         }
     });
-    ledger.visit(now, |slot, now| {
-        if is_wanted(slot.key) {
-            visit(slot, held.remove(&slot.key).map(|(holders, ..)| holders), now);
-        }
+    ledger.visit(now, range, |slot, now| {
+        visit(slot, held.remove(&slot.key).map(|(holders, ..)| holders), now);
     });
+    // Outside the range, a counter may have a slot that was skipped.
+    held.retain(|key, _| is_wanted(*key));
     for (key, (holders, text, domain, now)) in held {
         let bucket = &Bucket::new(&holders.quota, now);
         let fill = holders.fill(bucket, now);

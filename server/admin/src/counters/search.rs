@@ -49,7 +49,7 @@ impl Search {
             contains: query.text("contains").map(str::to_owned),
             over: query.flag("over")?,
             after: query.text("after").map(parse_counter_key).transpose()?,
-            limit: query.page_size()?,
+            limit: query.scanned_page_size()?,
             ..Self::default()
         })
     }

@@ -100,6 +100,30 @@ fn pages_list_counters_in_key_order() {
 }
 
 #[test]
+fn one_scan_fills_a_large_page() {
+    let (_, decider) = decider();
+    for user in 0..=ROWS_MAX {
+        hit(&decider, "d", &user.to_string(), 1);
+    }
+    let page = find(&decider, &Search::parse("limit=20000").unwrap());
+    assert_eq!((page.counters.len(), page.next), (ROWS_MAX + 1, None));
+    assert!(Search::parse("limit=20001").is_err());
+}
+
+#[test]
+fn scan_skips_slots_outside_its_range() {
+    let (_, decider) = decider();
+    for user in 0..97 {
+        hit(&decider, "d", &user.to_string(), 1);
+    }
+    let rows = find(&decider, &all()).counters;
+    let range = KeyRange { after: parse_key(&rows[9].key), last: parse_key(&rows[19].key) };
+    let mut visited = 0;
+    decider.ledger().own().visit(decider.now(), &Cell::new(range), |_, _| visited += 1);
+    assert_eq!(visited, 10);
+}
+
+#[test]
 fn last_page_has_no_cursor() {
     let (_, decider) = decider();
     hit(&decider, "d", "a", 1);

@@ -24,7 +24,7 @@ use crate::request::{Query, ROWS_MAX, parse_counter_key};
 use crate::warnings;
 
 /// Live counters of one page. Each page scans all counters and API keys, so pages are large.
-pub(crate) const PAGE_ROWS: usize = 20_000;
+pub(crate) const PAGE_ROWS: usize = tollgate_admin_api::query::SCANNED_ROWS_MAX;
 
 /// The counters of one limit that a query asks for.
 struct Selection<'a> {

@@ -151,7 +151,7 @@ fn assert_agreement(decider: &Decider, rng: &mut Rng, case: &str) -> Coverage {
 /// Everything that the ledger holds.
 fn buckets(decider: &Decider) -> BTreeMap<Key, (Bucket, u8)> {
     let mut all = BTreeMap::new();
-    decider.ledger().own().visit(decider.now(), |slot, _| {
+    decider.ledger().own().visit(decider.now(), &Default::default(), |slot, _| {
         all.insert(slot.key, (slot.bucket.clone(), slot.fill));
     });
     all

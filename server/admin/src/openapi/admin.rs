@@ -252,7 +252,7 @@ fn reservations(builder: OperationBuilder<'_>) -> Operation {
             &seconds,
         )
         .query("after", "The `next` value of the previous page.", &after)
-        .query("limit", "Rows per page. Default: 100.", &rows())
+        .scanned_page_size()
 }
 
 fn rollouts(builder: OperationBuilder<'_>) -> Operation {
@@ -326,7 +326,7 @@ fn find_counters(builder: OperationBuilder<'_>) -> Operation {
             &boolean(),
         )
         .query("after", "The `next` value of the previous page.", &optional_key())
-        .query("limit", "Rows per page. Default: 100.", &rows())
+        .scanned_page_size()
 }
 
 impl Operation {

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
+use tollgate_admin_api::query::SCANNED_ROWS_MAX;
 
 use super::descriptions::OPERATIONS;
 
@@ -54,6 +55,14 @@ pub(super) struct Operation {
 }
 
 impl Operation {
+    /// Adds the `limit` of a list that scans the ledger for each page.
+    pub(super) fn scanned_page_size(self) -> Self {
+        let about = "Rows per page. Each page scans the whole ledger, so read a long list in large \
+                     pages. Default: 100.";
+        let schema = json!({ "type": "integer", "minimum": 1, "maximum": SCANNED_ROWS_MAX });
+        self.query("limit", about, &schema)
+    }
+
     /// Adds an error response, appending its reasons to those that the status already has.
     pub(super) fn error(mut self, status: u16, reasons: &str) -> Self {
         let earlier = self.responses.get(&status.to_string());

@@ -1,5 +1,7 @@
 //! Parses query strings: percent-decoded, with unknown and repeated names refused.
 
+use tollgate_admin_api::query::SCANNED_ROWS_MAX;
+
 use super::{ROWS_DEFAULT, ROWS_MAX};
 use crate::error::{ApiError, ApiResult};
 
@@ -54,6 +56,11 @@ impl Query {
     /// The number of rows that `limit` requests.
     pub(crate) fn page_size(&self) -> ApiResult<usize> {
         self.count("limit", ROWS_DEFAULT, ROWS_MAX)
+    }
+
+    /// Like [`Self::page_size`], for a list that scans the ledger for each page.
+    pub(crate) fn scanned_page_size(&self) -> ApiResult<usize> {
+        self.count("limit", ROWS_DEFAULT, SCANNED_ROWS_MAX)
     }
 
     /// A count from one to `max`.

@@ -158,7 +158,7 @@ pub(crate) async fn list(decider: &Decider, query: &str) -> ApiResult<Reservatio
         // At most an hour, within both.
         ttl_min: Duration::from_secs(query.count("lasts_seconds", 0, TTL_SECONDS_MAX)? as u64),
         after: query.text("after").map(parse_id).transpose()?,
-        limit: query.page_size()?,
+        limit: query.scanned_page_size()?,
     };
     Ok(find(decider, &search).await?)
 }

@@ -175,6 +175,7 @@ impl BlocksArgs {
                     target: format!("/v1/blocks?ip={}&contains={}", encode(ip), encode(contains)),
                     field: "blocks",
                     takes_limit: true,
+                    is_scanned: false,
                     rows_max: *n,
                     after: after.as_deref(),
                     remedy: "narrow the list with `--ip` or `--contains`",

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use http::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::query::{SCANNED_ROWS_MAX, encode};
 
 use super::{AdminClient, Session, Watch};
 use crate::error::{CliError, next};
 use crate::exit::Cause;
 use crate::output::{JsonOutput, Style, print_out, print_warnings, sanitize};
 
-/// The most rows that a node returns for `limit`.
+/// The most rows that every list returns for `limit`.
 const PAGE_ROWS: usize = 1_000;
 
 /// Pages of one list: far more than a node has, and finite if a node never ends the list.
@@ -27,6 +27,8 @@ pub(crate) struct ListRequest<'a> {
     pub(crate) field: &'a str,
     /// Whether the endpoint takes the size of a page as `limit`.
     pub(crate) takes_limit: bool,
+    /// Whether each page scans the ledger, and may have [`SCANNED_ROWS_MAX`] rows.
+    pub(crate) is_scanned: bool,
     /// The most rows that the user wants.
     pub(crate) rows_max: Option<u32>,
     /// The cursor after which the list starts.
@@ -101,7 +103,12 @@ impl<'a> ListRequest<'a> {
         rows_max: Option<u32>,
         after: Option<&'a str>,
     ) -> Self {
-        Self { target, field, takes_limit: true, rows_max, after, remedy: "" }
+        Self { target, field, takes_limit: true, rows_max, after, ..Self::default() }
+    }
+
+    /// The same request, in few large pages.
+    pub(crate) fn scanned(self) -> Self {
+        Self { is_scanned: true, ..self }
     }
 
     /// The last page with the rows of all pages, and its state with the warnings of all.
@@ -110,16 +117,24 @@ impl<'a> ListRequest<'a> {
         mut get: impl FnMut(&str) -> Result<JsonOutput, CliError>,
     ) -> Result<(JsonOutput, ListState), CliError> {
         let mut wanted = self.rows_max.map_or(usize::MAX, |rows| rows as usize);
-        let mut page = get(&self.target(self.after, wanted))?;
+        let mut page = get(&self.target(self.after, wanted.min(PAGE_ROWS)))?;
         let mut state: ListState = page.read()?;
         if state.next.is_none() {
             return Ok((page, state));
         }
         let mut rows = Vec::new();
         wanted = wanted.saturating_sub(page.append_items(self.field, &mut rows)?);
+        let mut size = if self.is_scanned { SCANNED_ROWS_MAX } else { PAGE_ROWS };
         for _ in 1..PAGES_MAX {
             let Some(after) = state.next.as_deref().filter(|_| wanted > 0) else { break };
-            page = get(&self.target(Some(after), wanted))?;
+            page = match get(&self.target(Some(after), wanted.min(size))) {
+                // An older node refuses a large page, and a slow link may not carry it in time.
+                Err(_) if wanted.min(size) > PAGE_ROWS => {
+                    size = PAGE_ROWS;
+                    continue;
+                }
+                page => page?,
+            };
             wanted = wanted.saturating_sub(page.append_items(self.field, &mut rows)?);
             let earlier = std::mem::replace(&mut state, page.read()?);
             state.warnings.extend(earlier.warnings);
@@ -131,10 +146,10 @@ impl<'a> ListRequest<'a> {
     }
 
     /// Older nodes reject `after` where they have no pages, so it is sent only if it is set.
-    fn target(&self, after: Option<&str>, wanted: usize) -> String {
+    fn target(&self, after: Option<&str>, rows: usize) -> String {
         let mut target = self.target.clone();
         if self.takes_limit {
-            target.push_str(&format!("&limit={}", wanted.min(PAGE_ROWS)));
+            target.push_str(&format!("&limit={rows}"));
         }
         if let Some(after) = after.filter(|after| !after.is_empty()) {
             target.push_str(&format!("&after={}", encode(after)));
@@ -207,6 +222,27 @@ mod tests {
             (state.notice(""), Vec::from_iter(state.warnings)),
             (None, vec!["w".to_owned()])
         );
+    }
+
+    #[test]
+    fn scanned_list_takes_the_largest_pages() {
+        for (node_max, expected) in [
+            (20_000, &[1_000, 20_000, 20_000, 20_000][..]),
+            (1_000, &[1_000, 20_000, 1_000, 1_000, 1_000]),
+        ] {
+            let (mut pages, mut sizes) = (pages().into_iter(), Vec::new());
+            let get = |target: &str| {
+                let size: usize = target.split(['=', '&']).nth(2).unwrap().parse().unwrap();
+                sizes.push(size);
+                if size > node_max {
+                    return Err(CliError::new(Cause::Usage, "too large", next::OWN_HELP));
+                }
+                JsonOutput::from_value(&pages.next().unwrap())
+            };
+            let request = ListRequest::paged("/l?".to_owned(), "rows", None, None).scanned();
+            let list: Value = request.fetch(get).unwrap().0.read().unwrap();
+            assert_eq!((list["rows"].as_array().unwrap().len(), &*sizes), (4, expected));
+        }
     }
 
     #[test]

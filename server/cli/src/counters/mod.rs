@@ -192,7 +192,8 @@ impl CountersArgs {
                 let text = encode(&text.join(" "));
                 let domain = encode(domain.as_deref().unwrap_or_default());
                 let target = format!("/v1/counters?contains={text}&domain={domain}&over={over}");
-                let request = ListRequest::paged(target, "counters", *limit, after.as_deref());
+                let request =
+                    ListRequest::paged(target, "counters", *limit, after.as_deref()).scanned();
                 client.list(*watch, &request, names, list)?;
             }
             CountersCommand::Show { counter } => {

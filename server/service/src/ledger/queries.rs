@@ -3,6 +3,7 @@
 //!
 //! Reports are current and complete, or fail. They read copies, which a move cannot take away.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use futures_util::future::{join_all, try_join_all};
@@ -13,7 +14,7 @@ use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::plan::Operation;
 use tollgate_core::replica::{Replica, Selection};
 use tollgate_core::reservation::Reservation;
-use tollgate_core::store::{Leases, Part, Slot};
+use tollgate_core::store::{KeyRange, Leases, Part, Shard, Slot};
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
@@ -192,15 +193,23 @@ impl Ledger {
 }
 
 impl LedgerView<'_> {
-    /// Visits every slot with its current time, one shard at a time in a fixed order. A local
-    /// ledger uses the given time; each replica has a clock of its own.
-    pub fn visit(&self, local_now: Now, mut visit: impl FnMut(&Slot<'_>, Now)) {
+    /// Visits the slots in `range` with their current time, one shard at a time in a fixed order.
+    /// `visit` may narrow the range for later shards. A local ledger uses the given time; each
+    /// replica has a clock of its own.
+    pub fn visit(
+        &self,
+        local_now: Now,
+        range: &Cell<KeyRange>,
+        mut visit: impl FnMut(&Slot<'_>, Now),
+    ) {
+        let mut scan =
+            |shard: &Shard, now| shard.visit_range(range.get(), &mut |slot| visit(slot, now));
         match &self.ledger.backend {
-            Backend::Local(local) => {
-                local.visit_shards(|shard| shard.slots().for_each(|slot| visit(&slot, local_now)));
-            }
+            Backend::Local(local) => local.visit_shards(|shard| scan(shard, local_now)),
             Backend::Replicated(store) => self.visit_copies(&**store, &mut |replica| {
-                replica.slots().for_each(|slot| visit(&slot, replica.latest()));
+                for shard in (0..).map_while(|at| replica.shard(at)) {
+                    scan(shard, replica.latest());
+                }
             }),
             Backend::Agent(_) => {}
         }
