@@ -16,6 +16,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::{InvalidDnsNameError, ServerName};
+use tollgate_trust::HandshakeError;
 
 use crate::dns::{self, Name, OnNotFound};
 
@@ -129,7 +130,11 @@ pub async fn start_tls<S: Io>(
     stream: S,
 ) -> Result<TlsStream<S>, ConnectError> {
     let name = ServerName::try_from(server_name.to_owned())?;
-    TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(ConnectError::Tls)
+    let handshake = TlsConnector::from(Arc::clone(config)).connect(name, stream).await;
+    handshake.map_err(|error| match HandshakeError::from_io(&error) {
+        Some(described) => ConnectError::Tls(io::Error::new(error.kind(), described)),
+        None => ConnectError::Tls(error),
+    })
 }
 
 /// Formats an error and its causes on one line, each once. The errors of hyper and tonic do not

@@ -11,6 +11,9 @@ tollgate_runtime::declare_events! {
         /// The admin listener is reachable from other machines in plaintext, which exposes admin
         /// tokens. Action: Set `listeners.admin.tls`, or bind it to `127.0.0.1`.
         pub(crate) ADMIN_WITHOUT_TLS = WARN "admin_without_tls" [],
+        /// A path in `SSL_CERT_FILE` or `SSL_CERT_DIR` is unusable. The other CAs stay trusted.
+        /// Action: Correct the variable or the path's permissions, and restart.
+        pub(crate) CAS_IGNORED = WARN "cas_ignored" [],
         /// The admin listener serves probes during startup. `/readyz` reports why the node is not
         /// ready.
         pub(crate) ALIVE = INFO "alive" [address],

@@ -36,9 +36,10 @@ pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
             )
         });
     let otlp = tollgate_otlp::Settings::from_env();
-    let otlp = otlp.warnings.into_iter().map(|warning| (None, warning));
+    let cas = tollgate_listen::tls::DefaultCas::from_variables(std::env::var_os);
+    let variables = otlp.warnings.into_iter().chain(cas.warnings).map(|warning| (None, warning));
     let mut problems = inspect_paths_and_addresses(config);
-    let others = tokens.into_iter().chain(expired).chain(otlp);
+    let others = tokens.into_iter().chain(expired).chain(variables);
     problems.extend(others.map(|(key, message)| HostProblem { key, message }));
     problems
 }

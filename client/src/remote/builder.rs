@@ -316,8 +316,7 @@ impl Builder {
         let tls = tls.ok_or_else(|| {
             misconfigured(address, "an `https://` endpoint requires a call to `Builder::tls`")
         })?;
-        let secured = endpoint.tls_config(tls.config());
-        secured.map_err(|error| misconfigured(address, &error.to_string()))
+        tls.secure(endpoint).map_err(|error| misconfigured(address, &error))
     }
 
     #[cfg(not(feature = "tls"))]

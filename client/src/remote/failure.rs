@@ -290,6 +290,11 @@ fn unavailable(status: &Status, address: &str, executed: Executed, signal: Signa
     let mut message = status.message().to_owned();
     let mut source = status.source();
     while let Some(error) = source {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = error.downcast_ref().and_then(tollgate_trust::HandshakeError::from_io) {
+            message = tls.to_string();
+            break;
+        }
         message = error.to_string();
         source = error.source();
     }

@@ -2,6 +2,7 @@
 
 use tollgate_cli::environment::value;
 use tollgate_config::{Cluster, Config, Remedy, environment};
+use tollgate_listen::tls::DefaultCas;
 use tollgate_reload::{Origin, Role};
 
 use super::Greeting;
@@ -17,6 +18,10 @@ pub(super) fn log(
 ) -> Vec<String> {
     // The exporter logs these when it starts.
     let mut warnings = tollgate_otlp::Settings::from_env().warnings;
+    for warning in DefaultCas::from_variables(std::env::var_os).warnings {
+        log!(events::CAS_IGNORED, "{warning}");
+        warnings.push(warning);
+    }
     if let Some(warning) = config.listeners.warning() {
         log!(events::ADMIN_WITHOUT_TLS, "{warning}");
         warnings.push(warning);

@@ -123,7 +123,7 @@ async fn san_setting_overrides_the_url_host() -> anyhow::Result<()> {
     let ads = FakeAds::start("1", vec![domain("d", 5, true)], Some(tls()?))?;
     let node = start(&ads, &certificates, &[]).await?;
     let reason = wait_failure(&node).await?;
-    ensure!(reason.contains("certificate not valid for name"), "{reason}");
+    ensure!(reason.contains("is not valid for"), "{reason}");
     node.stop().await?;
     let san = ("CONFIG_GRPC_XDS_SERVER_TLS_SAN", "envoy-gateway");
     let node = start(&ads, &certificates, &[san]).await?;

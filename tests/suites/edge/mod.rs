@@ -34,4 +34,5 @@ mod route_versions;
 mod shared_caches;
 mod shared_headers;
 pub(crate) mod standalone;
+mod trust;
 mod upstreams;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 use rustls::ClientConfig;
 use tollgate_admin_api::socket::{default_path, usable_path};
-use tollgate_listen::tls::{ClientTls, KeyPairFiles};
+use tollgate_listen::tls::{ClientTls, DefaultCas, KeyPairFiles};
 
 use super::endpoint::Endpoint;
 use super::token::{self, Token};
@@ -47,7 +47,7 @@ pub(super) struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// CA certificates in PEM, required for an HTTPS endpoint; the system's CAs are not used
-    /// [default: `$TOLLGATE_CA_CERT`]
+    /// [default: `$TOLLGATE_CA_CERT`, else `$SSL_CERT_FILE` and `$SSL_CERT_DIR`]
     #[arg(long, global = true, value_name = "FILE")]
     ca_cert: Option<PathBuf>,
     /// Client certificate in PEM, for an HTTPS endpoint [default: `$TOLLGATE_CLIENT_CERT`]
@@ -72,7 +72,7 @@ impl ConnectionConfig {
     pub(super) fn https(url: &str, token_file: &Path, ca: PathBuf) -> Result<Self, CliError> {
         let endpoint = Endpoint::parse(url).map_err(|message| usage(&message, next::OWN_HELP))?;
         let token = token::read(token_file).map_err(|message| usage(&message, next::OWN_HELP))?;
-        let tls = tls(Some(ca), None, &endpoint)?;
+        let tls = tls(Some(ca), None, &endpoint, |_| None)?;
         Ok(Self { endpoint, token: Some(token), tls: Some(tls) })
     }
 }
@@ -113,7 +113,7 @@ impl ConnectionArgs {
                     }
                 };
                 let roots = file(&self.ca_cert, CA_CERT);
-                let tls = is_tls.then(|| tls(roots, pair, &endpoint)).transpose()?;
+                let tls = is_tls.then(|| tls(roots, pair, &endpoint, value)).transpose()?;
                 Ok(ConnectionConfig { endpoint, token, tls })
             }
         }
@@ -170,15 +170,19 @@ fn tls(
     roots: Option<PathBuf>,
     identity: Option<KeyPairFiles>,
     endpoint: &Endpoint,
+    look_up: impl Fn(&'static str) -> Option<OsString>,
 ) -> Result<Arc<ClientConfig>, CliError> {
+    let mut default = None;
     if roots.is_none() {
+        let cas = DefaultCas::from_variables(look_up);
+        crate::output::print_warnings(&cas.warnings);
         let message = format!(
-            "cannot verify the certificate of {endpoint}: pass its CA with `--ca-cert`; the \
-             system's CAs are not used"
+            "cannot verify the certificate of {endpoint}: pass its CA with `--ca-cert` or \
+             `SSL_CERT_FILE`; the system's CAs are not used"
         );
-        return Err(usage(&message, next::CA_CERT));
+        default = Some(Arc::new(cas.into_trust().map_err(|_| usage(&message, next::CA_CERT))?));
     }
-    let config = ClientTls { identity, roots }.load();
+    let config = ClientTls { identity, roots }.load_with(&mut default);
     let config = config.map_err(|error| usage(&error.to_string(), next::CA_CERT))?;
     let mut config = ClientConfig::clone(&config);
     config.alpn_protocols = vec![ALPN_HTTP1.to_vec()];

@@ -168,7 +168,7 @@ pub(super) fn classify(error: &(dyn Error + 'static)) -> TransportError {
     match tls::find_tls_error(error) {
         Some(error) => match tls::certificate_alert(error) {
             Some(alert) => TransportError::NotAdmitted(format!("{alert:?}")),
-            None => TransportError::Handshake(error.to_string()),
+            None => TransportError::Handshake(tls::HandshakeError(error.clone()).to_string()),
         },
         None => {
             let mut text = error.to_string();

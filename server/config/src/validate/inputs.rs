@@ -6,11 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::Arc;
 
 use http::HeaderValue;
 use tollgate_core::route::PathPattern;
 use tollgate_edge::HeaderTemplate;
 use tollgate_listen::secret_permissions;
+use tollgate_listen::tls::Trust;
 
 use super::Field;
 use super::secret::parse_reference;
@@ -41,6 +43,8 @@ pub(super) struct Inputs {
     pub(super) base_dir: PathBuf,
     /// The files of keys and certificates, which a reload reads again.
     pub(super) key_files: Vec<PathBuf>,
+    /// The system's CAs, which all upstreams share.
+    pub(super) system_cas: Option<Arc<Trust>>,
     /// Each reference is read once, so that all its uses agree.
     values: BTreeMap<String, Result<String, String>>,
     inserted_bytes: usize,

@@ -224,7 +224,7 @@ pub(super) fn upstream_tls(
     let files = ClientTls { identity, roots: file(&raw.ca) };
     inputs.key_files.extend(files.files().cloned());
     let fingerprint = files.fingerprint();
-    let mut config = Arc::unwrap_or_clone(field.check(files.load())?);
+    let mut config = Arc::unwrap_or_clone(field.check(files.load_with(&mut inputs.system_cas))?);
     let alpn: &[u8] = if protocol == Protocol::Http2 { b"h2" } else { b"http/1.1" };
     config.alpn_protocols = vec![alpn.to_vec()];
     let name = match &*raw.server_name {

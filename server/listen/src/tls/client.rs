@@ -1,21 +1,16 @@
 //! TLS towards a server that this node connects to.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, DEFAULT_VERSIONS, RootCertStore, SupportedProtocolVersion};
+use rustls::{ClientConfig, DEFAULT_VERSIONS, SupportedProtocolVersion};
+use tollgate_trust::{DefaultCas, Trust};
 
-use super::pem::{Identity, KeyPairFiles, PemError, fingerprint, provider, roots};
+use super::pem::{Identity, KeyPairFiles, PemError, fingerprint, provider, trust};
 
-/// Locations of the system CA bundle, as Go searches them.
-const SYSTEM_ROOTS: [&str; 5] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+/// The place that an error about missing system CAs names.
+const SYSTEM_DIR: &str = "/etc/ssl/certs";
 
 /// HTTP/2, which is all that gRPC speaks.
 const ALPN_H2: &[u8] = b"h2";
@@ -35,13 +30,34 @@ impl ClientTls {
     /// # Errors
     /// [`PemError`], for the file that is wrong.
     pub fn load(&self) -> Result<Arc<ClientConfig>, PemError> {
-        let roots = roots(self.roots.as_deref().unwrap_or_else(|| system_roots()))?;
+        self.load_with(&mut None)
+    }
+
+    /// As [`Self::load`], with `default` in place of the system's CAs. If it is needed and empty, it
+    /// receives them, so that many connections share one copy.
+    ///
+    /// # Errors
+    /// [`PemError`], for the file that is wrong.
+    pub fn load_with(
+        &self,
+        default: &mut Option<Arc<Trust>>,
+    ) -> Result<Arc<ClientConfig>, PemError> {
+        let trust = match (&self.roots, &default) {
+            (Some(path), _) => trust(path)?,
+            (None, Some(default)) => Arc::clone(default),
+            (None, None) => {
+                let system = DefaultCas::load().into_trust();
+                let system =
+                    system.map_err(|message| PemError { path: SYSTEM_DIR.into(), message })?;
+                Arc::clone(default.insert(Arc::new(system)))
+            }
+        };
         let invalid = |error: rustls::Error| PemError {
             path: self.roots.clone().unwrap_or_default(),
             message: error.to_string(),
         };
         let identity = self.identity.as_ref().map(KeyPairFiles::load).transpose()?;
-        config(roots, identity, DEFAULT_VERSIONS).map_err(invalid)
+        config(trust, identity, DEFAULT_VERSIONS).map_err(invalid)
     }
 
     /// The files that are read, but for the system's own.
@@ -56,15 +72,16 @@ impl ClientTls {
     }
 }
 
-/// A client configuration that trusts `roots` and presents `identity`.
+/// A client configuration that verifies by `trust` and presents `identity`.
 pub(super) fn config(
-    roots: RootCertStore,
+    trust: Arc<Trust>,
     identity: Option<Identity>,
     versions: &[&'static SupportedProtocolVersion],
 ) -> Result<Arc<ClientConfig>, rustls::Error> {
     let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(versions)?
-        .with_root_certificates(roots);
+        .dangerous()
+        .with_custom_certificate_verifier(trust);
     let mut config = match identity {
         Some(identity) => {
             builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
@@ -73,11 +90,4 @@ pub(super) fn config(
     };
     config.alpn_protocols = vec![ALPN_H2.to_vec()];
     Ok(Arc::new(config))
-}
-
-fn system_roots() -> &'static Path {
-    let mut paths = SYSTEM_ROOTS.into_iter().map(Path::new);
-    // If none exists, the error names the first.
-    let first = Path::new(SYSTEM_ROOTS[0]);
-    paths.find(|path| path.is_file()).unwrap_or(first)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, ClientConfig, Error};
+use tollgate_trust::HandshakeError;
 
 use super::acceptor::Protocol;
 use super::client;
@@ -22,16 +23,17 @@ impl ClientCertPolicy {
         identity: &Identity,
         not_after: i64,
     ) -> Result<Arc<ClientConfig>, PemError> {
-        let roots = pem::roots(&self.ca)?;
+        let trust = pem::trust(&self.ca)?;
         let invalid = |what| PemError { path: cert.to_owned(), message: what };
         if let Err(error) = self.verify_own(identity, not_after) {
             let ca = self.ca.display();
+            let error = HandshakeError(error).problem();
             return Err(invalid(format!(
                 "members that trust the CA {ca} would reject this certificate: {error}"
             )));
         }
         let versions = Protocol::Cluster.versions();
-        let config = client::config(roots, Some(Arc::clone(identity)), versions);
+        let config = client::config(trust, Some(Arc::clone(identity)), versions);
         config.map_err(|error| invalid(error.to_string()))
     }
 

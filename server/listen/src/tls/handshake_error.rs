@@ -4,7 +4,8 @@ use std::error::Error;
 use std::io;
 
 use rustls::AlertDescription as Alert;
-use rustls::{CertificateError, InvalidMessage};
+use rustls::CertificateError;
+use tollgate_trust::HandshakeError;
 
 /// Finds the rustls error in an error chain.
 pub fn find_tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
@@ -13,11 +14,11 @@ pub fn find_tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls
         if let Some(found) = error.downcast_ref::<rustls::Error>() {
             return Some(found);
         }
-        // An IO error's source skips the error that it wraps.
-        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        if let Some(found) = inner.and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        if let Some(HandshakeError(found)) = error.downcast_ref() {
             return Some(found);
         }
+        // An IO error's source skips the error that it wraps.
+        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         next = match inner {
             Some(inner) => Some(inner),
             None => error.source(),
@@ -57,12 +58,9 @@ pub fn describe_error(error: &io::Error) -> String {
         Some(Error::InvalidCertificate(CertificateError::Revoked)) => {
             "the peer's certificate is revoked by `client_crl`".to_owned()
         }
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            "the peer is not using TLS".to_owned()
-        }
         Some(error) => match certificate_alert(error) {
             Some(alert) => format!("the peer rejected this node's certificate: {alert:?}"),
-            None => error.to_string(),
+            None => HandshakeError(error.clone()).problem(),
         },
         None => error.to_string(),
     }
@@ -70,7 +68,7 @@ pub fn describe_error(error: &io::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rustls::Error;
+    use rustls::{Error, InvalidMessage};
 
     use super::*;
 

@@ -28,6 +28,8 @@ mod sni;
 #[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod test_certs;
 
+pub use tollgate_trust::{DefaultCas, HandshakeError, Trust};
+
 pub use self::acceptor::{MaybeTlsStream, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor};
 pub use self::cert_reload::{CertReloader, run as renew};
 pub use self::cert_status::{CertSnapshot, CertStatus};

@@ -13,6 +13,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys, RootCertStore};
 use siphasher::sip::SipHasher13;
 use tollgate_runtime::files::open_regular;
+use tollgate_trust::Trust;
 
 use crate::secret_permissions;
 
@@ -78,14 +79,14 @@ impl KeyPairFiles {
 /// Loads the CA certificates in a file.
 ///
 /// # Errors
-/// [`PemError`] if it cannot be read, holds none, or holds one that is no CA certificate.
-pub(crate) fn roots(path: &Path) -> Result<RootCertStore, PemError> {
-    let invalid = |message: String| PemError { path: path.to_owned(), message };
-    let mut store = RootCertStore::empty();
-    for certificate in certificates(path)? {
-        store.add(certificate).map_err(|error| invalid(error.to_string()))?;
+/// [`PemError`] if it cannot be read, holds none, or holds one that is malformed.
+pub(crate) fn trust(path: &Path) -> Result<Arc<Trust>, PemError> {
+    let certificates = certificates(path)?;
+    if certificates.iter().any(|it| RootCertStore::empty().add(it.clone()).is_err()) {
+        let message = "the file contains a malformed certificate".to_owned();
+        return Err(PemError { path: path.to_owned(), message });
     }
-    Ok(store)
+    Ok(Arc::new(Trust::new(certificates)))
 }
 
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
@@ -156,7 +157,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let pair = write_pair(dir.path(), "a");
         assert_eq!(pair.load().unwrap().cert.len(), 1);
-        assert_eq!(roots(&pair.cert).unwrap().len(), 1);
+        assert_eq!(trust(&pair.cert).unwrap().roots().len(), 1);
     }
 
     #[test]

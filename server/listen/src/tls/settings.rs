@@ -11,6 +11,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig,
     SignatureScheme,
 };
+use tollgate_trust::{PeerRole, Trust};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::acceptor::Protocol;
@@ -146,7 +147,8 @@ impl ClientCertPolicy {
         &self,
         revoked: Option<Arc<RevokedCerts>>,
     ) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
-        let roots = Arc::new(pem::roots(&self.ca)?);
+        let trust = pem::trust(&self.ca)?;
+        let roots = Arc::new(trust.roots().clone());
         let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider());
         let builder = match self.auth {
             ClientAuth::Request => builder.allow_unauthenticated(),
@@ -155,10 +157,7 @@ impl ClientCertPolicy {
         let built = builder.build();
         let inner = built
             .map_err(|error| PemError { path: self.ca.clone(), message: error.to_string() })?;
-        if self.names.is_empty() && revoked.is_none() {
-            return Ok(inner);
-        }
-        Ok(Arc::new(PolicyVerifier { inner, names: self.names.clone(), revoked }))
+        Ok(Arc::new(PolicyVerifier { inner, trust, names: self.names.clone(), revoked }))
     }
 }
 
@@ -175,6 +174,7 @@ fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, PemE
 #[derive(Debug)]
 struct PolicyVerifier {
     inner: Arc<dyn ClientCertVerifier>,
+    trust: Arc<Trust>,
     names: Vec<San>,
     revoked: Option<Arc<RevokedCerts>>,
 }
@@ -198,14 +198,17 @@ impl ClientCertVerifier for PolicyVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.inner.verify_client_cert(end_entity, intermediates, now)?;
+        // The members of a cluster may share one self-signed certificate.
+        if !self.trust.accepts_directly(end_entity, PeerRole::Client, now)? {
+            self.inner.verify_client_cert(end_entity, intermediates, now)?;
+        }
         if let Some(revoked) = &self.revoked
             && intermediates.iter().chain([end_entity]).any(|it| revoked.is_revoked(it))
         {
             return Err(CertificateError::Revoked.into());
         }
         if self.names.is_empty() || san::is_allowed(&self.names, end_entity) {
-            return Ok(verified);
+            return Ok(ClientCertVerified::assertion());
         }
         Err(CertificateError::ApplicationVerificationFailure.into())
     }

@@ -1,0 +1,138 @@
+//! Verifies a peer's certificate against a set of trusted ones.
+
+use std::time::Duration;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs};
+use rustls::pki_types::pem::{self, PemObject as _};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+
+/// Trusted certificates. Each vouches for those that it has signed, and for itself.
+#[derive(Debug)]
+pub struct Trust {
+    roots: RootCertStore,
+    listed: Vec<CertificateDer<'static>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// The side of a connection that presents a certificate.
+#[derive(Clone, Copy, Debug)]
+pub enum PeerRole {
+    /// The side that accepts the connection.
+    Server,
+    /// The side that opens it.
+    Client,
+}
+
+impl Trust {
+    /// Trusts these certificates, except for malformed ones.
+    #[must_use]
+    pub fn new(mut listed: Vec<CertificateDer<'static>>) -> Self {
+        listed.sort_unstable_by(|a, b| a.as_ref().cmp(b.as_ref()));
+        listed.dedup();
+        let mut roots = RootCertStore::empty();
+        listed.retain(|certificate| roots.add(certificate.clone()).is_ok());
+        // A program that uses the client crate may have installed another provider.
+        let algorithms = match CryptoProvider::get_default() {
+            Some(provider) => provider.signature_verification_algorithms,
+            None => aws_lc_rs::default_provider().signature_verification_algorithms,
+        };
+        Self { roots, listed, algorithms }
+    }
+
+    /// Trusts the certificates in `text`.
+    ///
+    /// # Errors
+    /// If the text is not valid PEM.
+    pub fn from_pem(text: &[u8]) -> Result<Self, pem::Error> {
+        CertificateDer::pem_slice_iter(text).collect::<Result<_, _>>().map(Self::new)
+    }
+
+    /// The trusted certificates as CAs.
+    #[must_use]
+    pub const fn roots(&self) -> &RootCertStore {
+        &self.roots
+    }
+
+    /// Whether `certificate` is itself trusted, and so needs no issuer. It may be marked as a CA, as
+    /// those of `openssl req -x509` are. That admits nobody new: its key can sign any certificate.
+    ///
+    /// # Errors
+    /// If it is trusted, but not valid at `now` or for `role`. The caller checks its names.
+    pub fn accepts_directly(
+        &self,
+        certificate: &CertificateDer<'_>,
+        role: PeerRole,
+        now: UnixTime,
+    ) -> Result<bool, Error> {
+        if !self.listed.iter().any(|listed| listed == certificate) {
+            return Ok(false);
+        }
+        let parsed = x509_parser::parse_x509_certificate(certificate);
+        let (_, parsed) = parsed.map_err(|_| CertificateError::BadEncoding)?;
+        let [not_before, not_after] = [parsed.validity.not_before, parsed.validity.not_after]
+            .map(|time| Duration::from_secs(u64::try_from(time.timestamp()).unwrap_or(0)))
+            .map(UnixTime::since_unix_epoch);
+        if now < not_before {
+            return Err(CertificateError::NotValidYetContext { time: now, not_before }.into());
+        }
+        if now > not_after {
+            return Err(CertificateError::ExpiredContext { time: now, not_after }.into());
+        }
+        let usage = parsed.extended_key_usage().map_err(|_| CertificateError::BadEncoding)?;
+        let has_purpose = usage.is_none_or(|usage| match role {
+            PeerRole::Server => usage.value.server_auth,
+            PeerRole::Client => usage.value.client_auth,
+        });
+        if has_purpose { Ok(true) } else { Err(CertificateError::InvalidPurpose.into()) }
+    }
+}
+
+impl ServerCertVerifier for Trust {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(end_entity)?;
+        if !self.accepts_directly(end_entity, PeerRole::Server, now)? {
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &self.roots,
+                intermediates,
+                now,
+                self.algorithms.all,
+            )?;
+        }
+        verify_server_name(&parsed, server_name)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
