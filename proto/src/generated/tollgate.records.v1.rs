@@ -386,6 +386,9 @@ pub struct AcmeState {
     /// When keys that the leader could not unseal were last discarded.
     #[prost(uint64, tag = "5")]
     pub discarded: u64,
+    /// Earlier certificates, newest first, which serve the hosts that `certificate` lacks.
+    #[prost(message, repeated, tag = "6")]
+    pub previous: ::prost::alloc::vec::Vec<AcmeCertificate>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcmeAccount {
@@ -452,7 +455,7 @@ pub struct AcmeChallenge {
     #[prost(string, tag = "3")]
     pub key_authorization: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AcmeFailure {
     #[prost(string, tag = "1")]
     pub error: ::prost::alloc::string::String,
@@ -466,12 +469,26 @@ pub struct AcmeFailure {
     /// A digest of the settings that failed. Other settings are tried at once.
     #[prost(bytes = "vec", tag = "5")]
     pub settings: ::prost::alloc::vec::Vec<u8>,
-    /// The hosts that the CA would have accepted, until an order for only those is placed.
+    /// The hosts that the CA would have accepted, which get an order of their own.
     #[prost(string, repeated, tag = "6")]
     pub valid_hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The value of `refusals` during the order that found them, which selects its challenge.
     #[prost(uint32, tag = "7")]
     pub valid_round: u32,
+    /// When the order for `valid_hosts` continues after a failure of its own; else zero.
+    #[prost(uint64, tag = "8")]
+    pub resume_at: u64,
+    /// The groups of hosts that are ordered next, last first, after a refusal that named no host.
+    #[prost(message, repeated, tag = "9")]
+    pub untried: ::prost::alloc::vec::Vec<AcmeHosts>,
+    /// The groups ordered since the last order for all hosts.
+    #[prost(uint32, tag = "10")]
+    pub tried: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcmeHosts {
+    #[prost(string, repeated, tag = "1")]
+    pub hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

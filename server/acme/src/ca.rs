@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use instant_acme::{
-    Account, CertificateIdentifier, Error, ExternalAccountKey, NewAccount, RenewalInfo,
+    Account, AccountCredentials, CertificateIdentifier, Error, ExternalAccountKey, NewAccount,
+    Problem, RenewalInfo,
 };
 use rustls::pki_types::CertificateDer;
 use tollgate_config::Acme;
 use tollgate_proto::records::{AcmeAccount, AcmeCertificate};
 
 use crate::events::{self, log};
-use crate::failure::{Failure, printable};
+use crate::failure::{Failure, error_type, printable};
 use crate::schedule::set_renewal;
 use crate::sealing::Sealer;
 use crate::transport::Transport;
@@ -33,29 +34,54 @@ impl Ca<'_> {
         &self,
         stored: Option<&AcmeAccount>,
     ) -> Result<AcmeAccount, Failure> {
-        let Acme { directory, email, external_account, .. } = self.acme;
-        let address = format!("mailto:{email}");
-        let contact = if email.is_empty() { &[][..] } else { &[&*address] };
-        if let Some(stored) = stored.filter(|stored| stored.directory == *directory) {
-            let updated = self.account(Some(stored)).await?.update_contacts(contact).await;
+        let email = &self.acme.email;
+        if let Some(stored) = stored.filter(|stored| stored.directory == self.acme.directory) {
+            let updated = set_email(&self.account(Some(stored)).await?, email).await;
             updated.map_err(|error| Failure::of_step("change the email address", &error))?;
             return Ok(AcmeAccount { email: email.clone(), ..stored.clone() });
         }
+        let mut email = &**email;
+        let mut created = self.create_account(email).await;
+        if let Err(Error::Api(problem)) = &created
+            && ["invalidContact", "invalidEmail", "unsupportedContact"]
+                .contains(&error_type(problem))
+            && !email.is_empty()
+        {
+            // The certificate comes first. A later step sets the address, and reports its error.
+            email = "";
+            created = self.create_account(email).await.or(created);
+        }
+        let (account, credentials) =
+            created.map_err(|error| Failure::of_step("create an account", &error))?;
+        Ok(AcmeAccount {
+            directory: self.acme.directory.clone(),
+            url: account.id().to_owned(),
+            sealed_key: self.sealer.seal(credentials.private_key().secret_pkcs8_der())?,
+            email: email.to_owned(),
+        })
+    }
+
+    async fn create_account(&self, email: &str) -> Result<(Account, AccountCredentials), Error> {
+        let Acme { directory, external_account, .. } = self.acme;
+        let address = format!("mailto:{email}");
+        let contact = if email.is_empty() { &[][..] } else { &[&*address] };
         let binding = external_account.as_ref();
         let binding =
             binding.map(|it| ExternalAccountKey::new(it.key_id.clone(), it.key.as_bytes()));
         let new =
             NewAccount { contact, terms_of_service_agreed: true, only_return_existing: false };
         let builder = Account::builder_with_http(Box::new(self.transport.clone()));
-        let created = builder.create(&new, directory.clone(), binding.as_ref()).await;
-        let (account, credentials) =
-            created.map_err(|error| Failure::of_step("create an account", &error))?;
-        Ok(AcmeAccount {
-            directory: directory.clone(),
-            url: account.id().to_owned(),
-            sealed_key: self.sealer.seal(credentials.private_key().secret_pkcs8_der())?,
-            email: email.clone(),
-        })
+        builder.create(&new, directory.clone(), binding.as_ref()).await
+    }
+
+    /// Whether `problem` is about the account: a request that changes nothing gets it too. The type
+    /// alone does not tell, since `unauthorized` also refuses hosts and `replaces`.
+    pub(crate) async fn is_account_gone(&self, stored: &AcmeAccount, problem: &Problem) -> bool {
+        let Ok(account) = self.account(Some(stored)).await else { return false };
+        let Err(Error::Api(again)) = set_email(&account, &stored.email).await else { return false };
+        // RFC 8555 §7.3.6 gives a deactivated account 401, and Boulder gives it 403.
+        let is_explicit = again.status == Some(401) || error_type(&again) == "accountDoesNotExist";
+        again.r#type == problem.r#type && (is_explicit || again.detail == problem.detail)
     }
 
     /// Reads the CA's directory for a stored account.
@@ -106,6 +132,12 @@ impl Ca<'_> {
             Err(error) => Err(Failure::of_step("read the renewal information", &error)),
         }
     }
+}
+
+async fn set_email(account: &Account, email: &str) -> Result<(), Error> {
+    let address = format!("mailto:{email}");
+    let contact = [&*address];
+    account.update_contacts(if email.is_empty() { &[] } else { &contact }).await
 }
 
 /// The name of a certificate in renewal information and in `replaces`.

@@ -20,6 +20,9 @@ tollgate_runtime::declare_events! {
         /// This process cannot use the stored certificate, or nobody orders one for its hosts. Action:
         /// Give all nodes and edges the same `tls.acme`, including its `sealing_keys`.
         pub(crate) ACME_UNUSABLE = WARN "acme_unusable" [error],
+        /// A standalone edge cannot keep a copy of its certificate, so after a restart it needs a
+        /// node for HTTPS. Action: Create the directory of `path`, and let the edge write to it.
+        pub(crate) ACME_NOT_SAVED = WARN "acme_not_saved" [path, error],
         /// The leader encrypts the stored keys with a new sealing key or cluster secret.
         pub(crate) ACME_RESEALED = INFO "acme_resealed" [],
         /// The leader cannot unseal the stored keys, and orders a new certificate. Action: Unless

@@ -11,6 +11,7 @@ use tollgate_telemetry::metrics::{self, AcmeGauges};
 use crate::Context;
 use crate::events::{self, log};
 use crate::failure::Failure;
+use crate::saved::SavedCerts;
 use crate::sealing::Sealer;
 
 /// How often a reload's hosts and sealing keys are looked for.
@@ -25,8 +26,9 @@ const UNORDERED: &str = "no node reports an order for these hosts; give all node
 /// Follows the stored state.
 pub(crate) struct Installer {
     managed: ManagedCert,
-    /// The certificate in use. It stays if the state loses it.
-    installed: Option<AcmeCertificate>,
+    /// The certificates in use, newest first. They stay if the state loses them.
+    installed: Vec<AcmeCertificate>,
+    saved: Option<SavedCerts>,
     challenges: Vec<AcmeChallenge>,
     /// This process's own error: it cannot unseal the key, or nobody orders its hosts.
     error: Option<String>,
@@ -35,8 +37,27 @@ pub(crate) struct Installer {
 }
 
 impl Installer {
-    pub(crate) const fn new(managed: ManagedCert) -> Self {
-        Self { managed, installed: None, challenges: Vec::new(), error: None, unordered_checks: 0 }
+    pub(crate) const fn new(managed: ManagedCert, saved: Option<SavedCerts>) -> Self {
+        Self {
+            managed,
+            installed: Vec::new(),
+            saved,
+            challenges: Vec::new(),
+            error: None,
+            unordered_checks: 0,
+        }
+    }
+
+    /// Serves the saved certificates, unless a node has sent any.
+    pub(crate) fn restore(&mut self, context: &Context) {
+        let Some((acme, sealer)) = context.settings() else { return };
+        if context.registry.watch_acme().borrow().certificate.is_none()
+            && let Some(state) = self.saved.as_mut().and_then(|it| it.load(context.now()))
+            && let Err(Failure { message: error, .. }) =
+                self.install(&state, &acme.hosts, &sealer, context.now())
+        {
+            log!(events::ACME_UNUSABLE, error, "cannot use the saved TLS certificate");
+        }
     }
 
     /// Never returns.
@@ -50,24 +71,24 @@ impl Installer {
 
     /// Why this process will get no certificate, if that is known.
     pub(crate) fn obstacle(&self, context: &Context) -> Option<String> {
-        let is_unknown = **context.registry.watch_acme().borrow() == AcmeState::default();
+        let is_unknown = self.installed.is_empty()
+            && **context.registry.watch_acme().borrow() == AcmeState::default();
         self.error.clone().or_else(|| is_unknown.then(|| UNORDERED.to_owned()))
     }
 
     pub(crate) fn update(&mut self, context: &Context) {
         let Some((acme, sealer)) = context.settings() else { return };
         let state = context.registry.watch_acme().borrow().clone();
-        let AcmeState { certificate, order, failure, .. } = &*state;
-        let installed = certificate.as_ref().map(|it| self.install(it, &sealer));
-        let served = self.installed.as_ref().map_or(&[][..], |it| &it.hosts);
-        let missing: Vec<_> =
-            acme.hosts.iter().filter(|it| !served.contains(it)).cloned().collect();
+        let AcmeState { order, failure, .. } = &*state;
+        let installed = self.install(&state, &acme.hosts, &sealer, context.now());
+        let is_served = |host| self.installed.iter().any(|it| it.hosts.contains(host));
+        let missing: Vec<_> = acme.hosts.iter().filter(|it| !is_served(*it)).cloned().collect();
         let is_unordered = !missing.is_empty() && order.is_none() && failure.is_none();
         self.unordered_checks =
             if is_unordered { self.unordered_checks.saturating_add(1) } else { 0 };
         let unordered =
             (self.unordered_checks > UNORDERED_CHECKS_MAX).then(|| UNORDERED.to_owned());
-        let error = installed.and_then(Result::err).map(|failure| failure.message).or(unordered);
+        let error = installed.err().map(|failure| failure.message).or(unordered);
         if let Some(error) = error.as_ref().filter(|_| error != self.error) {
             log!(events::ACME_UNUSABLE, error, "cannot get the TLS certificate from the nodes");
         }
@@ -80,8 +101,8 @@ impl Installer {
         let status = AcmeStatus {
             hosts: acme.hosts.clone(),
             missing,
-            not_after: self.installed.as_ref().map(|it| it.not_after),
-            renew_at: self.installed.as_ref().map(|it| it.renew_at),
+            not_after: self.installed.iter().map(|it| it.not_after).min(),
+            renew_at: self.installed.first().map(|it| it.renew_at),
             error: self.error.clone().or_else(|| failure.as_ref().map(|it| it.error.clone())),
             retry_at: failure.as_ref().map(|it| it.retry_at),
         };
@@ -94,12 +115,35 @@ impl Installer {
         self.managed.set_status(status);
     }
 
-    fn install(&mut self, certificate: &AcmeCertificate, sealer: &Sealer) -> Result<(), Failure> {
-        if self.installed.as_ref().is_none_or(|it| it.chain != certificate.chain) {
-            let key = sealer.unseal(&certificate.sealed_key)?;
-            self.managed
-                .install(ManagedCert::identity(&certificate.chain, key).map_err(Failure::local)?);
-            let (hosts, not_after) = (certificate.hosts.join(", "), certificate.not_after);
+    /// Serves the certificates of `state`, if it has any.
+    fn install(
+        &mut self,
+        state: &AcmeState,
+        hosts: &[String],
+        sealer: &Sealer,
+        now: u64,
+    ) -> Result<(), Failure> {
+        let Some(newest) = &state.certificate else { return Ok(()) };
+        let is_left_out = |host| hosts.contains(host) && !newest.hosts.contains(host);
+        let previous = state
+            .previous
+            .iter()
+            .filter(|it| now < it.not_after && it.hosts.iter().any(is_left_out));
+        let all: Vec<_> = [newest].into_iter().chain(previous).cloned().collect();
+        if all == self.installed {
+            return Ok(());
+        }
+        let identities = all.iter().map(|it| {
+            ManagedCert::identity(&it.chain, sealer.unseal(&it.sealed_key)?).map_err(Failure::local)
+        });
+        let identities: Result<Vec<_>, _> = identities.collect();
+        // A key that was sealed again may be unreadable here, while its certificate is in use.
+        if let (Ok(_), Some(saved)) = (&identities, &mut self.saved) {
+            saved.store(state);
+        }
+        if !all.iter().map(|it| &it.chain).eq(self.installed.iter().map(|it| &it.chain)) {
+            self.managed.install(identities?);
+            let (hosts, not_after) = (newest.hosts.join(", "), newest.not_after);
             log!(
                 events::ACME_INSTALLED,
                 hosts,
@@ -107,7 +151,7 @@ impl Installer {
                 "serving a TLS certificate from the ACME CA"
             );
         }
-        self.installed = Some(certificate.clone());
+        self.installed = all;
         Ok(())
     }
 }

@@ -8,9 +8,10 @@ use tollgate_proto::records::AcmeState;
 use crate::Context;
 use crate::ca::Ca;
 use crate::events::{self, log};
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind, error_type};
 use crate::order::Progress;
-use crate::schedule::{Step, after_failure, after_issue, next_step};
+use crate::round::{after_failure, after_issue};
+use crate::schedule::{Step, next_step};
 use crate::sealing::Sealer;
 use crate::transport::Transport;
 
@@ -68,21 +69,41 @@ async fn next_state(context: &Context, state: &AcmeState) -> Option<AcmeState> {
     }
     let step = next_step(state, &acme, now)?;
     let ca = Ca { acme: &acme, sealer: &sealer, transport: Transport::new(&acme, now), now };
-    let failure = match timeout(STEP_TIMEOUT, take_step(&ca, step.clone(), state.clone())).await {
-        Ok(Ok(next)) => return Some(next),
+    Some(attempt(&ca, &step, state, || context.now()).await)
+}
+
+/// The state after `step`, whether that succeeds or fails.
+pub(crate) async fn attempt(
+    ca: &Ca<'_>,
+    step: &Step,
+    state: &AcmeState,
+    clock: impl Fn() -> u64,
+) -> AcmeState {
+    let mut failure = match timeout(STEP_TIMEOUT, take_step(ca, step.clone(), state.clone())).await
+    {
+        Ok(Ok(next)) => return next,
         Ok(Err(failure)) => failure,
         Err(_) => Failure::local("the CA did not respond in time"),
     };
-    let (retry_after, now) = (ca.transport.take_retry_after(), context.now());
-    let next = after_failure(state.clone(), &acme, &step, failure, retry_after, now);
+    let retry_after = ca.transport.take_retry_after();
+    // A CA that refuses all changes of the email address would seem to have lost the account.
+    if let (Some(account), Some(problem)) = (&state.account, &failure.account_problem)
+        && (*step != Step::Register || error_type(problem) != "malformed")
+        && account.directory == ca.acme.directory
+        && ca.is_account_gone(account, problem).await
+    {
+        failure.kind = FailureKind::AccountGone;
+    }
+    let now = clock();
+    let next = after_failure(state.clone(), ca.acme, step, failure, retry_after, now);
     if let Some(failure) = &next.failure {
-        let (failures, retry_in_seconds) = (failure.count, failure.retry_at - now);
+        let (failures, retry_in_seconds) = (failure.count, failure.retry_at.saturating_sub(now));
         log!(
             events::ACME_FAILED, error = %failure.error, failures, retry_in_seconds,
             "cannot obtain the TLS certificate"
         );
     }
-    Some(next)
+    next
 }
 
 async fn take_step(ca: &Ca<'_>, step: Step, mut state: AcmeState) -> Result<AcmeState, Failure> {
@@ -124,7 +145,10 @@ fn reseal(state: &AcmeState, sealer: &Sealer) -> Result<AcmeState, Failure> {
         state.certificate.as_mut().map(|it| &mut it.sealed_key),
         state.order.as_mut().map(|it| &mut it.sealed_key),
     ];
-    for sealed in keys.into_iter().flatten().filter(|sealed| !sealer.is_current(sealed)) {
+    let previous = state.previous.iter_mut().map(|it| &mut it.sealed_key);
+    for sealed in
+        keys.into_iter().flatten().chain(previous).filter(|sealed| !sealer.is_current(sealed))
+    {
         *sealed = sealer.seal(&sealer.unseal(sealed)?)?;
     }
     Ok(state)

@@ -14,6 +14,10 @@ mod failure;
 mod installer;
 mod leader;
 mod order;
+#[cfg(test)]
+mod recovery_tests;
+mod round;
+mod saved;
 mod schedule;
 mod sealing;
 mod transport;
@@ -28,6 +32,7 @@ use tollgate_registry::Registry;
 use tollgate_service::decide::Decider;
 
 use self::installer::Installer;
+use self::saved::SavedCerts;
 use self::sealing::Sealer;
 
 /// One process's part in keeping the edge's certificate valid.
@@ -69,13 +74,17 @@ impl Certificates {
         );
         let (decider, registry) = (Arc::clone(decider), Arc::clone(registry));
         let context = Context { decider, registry, default_keys };
-        Ok(Some(Self { context, installer: Installer::new(managed.clone()) }))
+        let cluster_dir = file.cluster.as_ref().and_then(|it| Some(&it.data.as_ref()?.dir));
+        let dir = file.node.data.as_ref().or(cluster_dir).filter(|_| !is_node);
+        let saved = dir.map(|dir| SavedCerts::new(dir));
+        Ok(Some(Self { context, installer: Installer::new(managed.clone(), saved) }))
     }
 
     /// Installs the certificate that is known now. Call it before the listeners accept. Returns why
     /// none can be expected, if that is so.
     pub fn install(&mut self) -> Option<String> {
         self.context.registry.publish_acme();
+        self.installer.restore(&self.context);
         self.installer.update(&self.context);
         self.installer.obstacle(&self.context)
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use instant_acme::{
     AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewOrder, Order,
-    OrderStatus, Problem, RetryPolicy,
+    OrderStatus, RetryPolicy,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -17,7 +17,7 @@ use tollgate_listen::tls::ManagedCert;
 use tollgate_proto::records::{AcmeCertificate, AcmeChallenge, AcmeOrder, AcmeState};
 
 use crate::ca::{Ca, identifier};
-use crate::failure::{Failure, FailureKind, describe, verdict};
+use crate::failure::{Failure, FailureKind, classify, describe, verdict};
 use crate::schedule::{self, issuer, set_renewal};
 
 /// How one step waits for the CA.
@@ -25,6 +25,12 @@ const POLLING: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90))
 
 /// Reads of a refused order, a second apart, until all its hosts have a result.
 const RESULT_POLLS_MAX: usize = 15;
+
+/// Seconds after which hosts that are still being validated no longer hold the others up.
+const VALIDATION_SECONDS: u64 = 15 * 60;
+
+/// Seconds after which a failing order is given up: some stay `processing` forever.
+const STUCK_SECONDS: u64 = 3_600;
 
 /// The result of one step of an open order.
 pub(crate) enum Progress {
@@ -60,13 +66,8 @@ impl Ca<'_> {
             Some(Err(_)) | None => account.new_order(&new()).await,
             Some(Ok(order)) => Ok(order),
         };
-        let order = created.map_err(|error| {
-            let failure = Failure::of_step("order a certificate", &error);
-            match verdict(&error) {
-                Some(problem) => failure.into_refusal(accepted_hosts(&hosts, problem)),
-                None => failure,
-            }
-        })?;
+        let order =
+            created.map_err(|error| Failure::of_hosts("order a certificate", &error, &hosts))?;
         let key = rcgen::KeyPair::generate().map_err(Failure::local)?;
         Ok(AcmeOrder {
             url: order.url().to_owned(),
@@ -85,24 +86,52 @@ impl Ca<'_> {
         open: &AcmeOrder,
     ) -> Result<Progress, Failure> {
         let account = self.account(state.account.as_ref()).await?;
-        let mut order = account.order(open.url.clone()).await.map_err(|error| {
-            let failure = Failure::of_step("read the order", &error);
-            if verdict(&error).is_some() { failure.into_refusal(Vec::new()) } else { failure }
-        })?;
+        let mut is_issued = false;
+        let progress = match account.order(open.url.clone()).await {
+            Ok(mut order) => {
+                let progress = self.follow(state, open, &mut order).await;
+                is_issued = order.state().status == OrderStatus::Valid;
+                progress
+            }
+            Err(error) => Err(Failure::of_read("read the order", &error)),
+        };
+        // A certificate that cannot be downloaded or used still counts against the CA's limits.
+        let is_kept = is_issued && state.failure.as_ref().is_some_and(|it| it.refusals >= 2);
+        let is_stuck = !is_kept && self.now.abs_diff(open.created) > STUCK_SECONDS;
+        progress.map_err(|failure| match failure.kind {
+            FailureKind::Transient if is_stuck => failure.into_refusal(),
+            _ => failure,
+        })
+    }
+
+    /// Does what the order's status calls for.
+    async fn follow(
+        &self,
+        state: &AcmeState,
+        open: &AcmeOrder,
+        order: &mut Order,
+    ) -> Result<Progress, Failure> {
         let key = self.sealer.unseal(&open.sealed_key)?;
         match order.state().status {
-            OrderStatus::Invalid => return Err(refusal(&mut order).await),
-            OrderStatus::Pending => return self.validate(state, open, &mut order).await,
+            OrderStatus::Invalid => return Err(refusal(order, &open.hosts).await),
+            OrderStatus::Pending => return self.validate(state, open, order).await,
             OrderStatus::Ready => {
                 let request = signing_request(&open.hosts, &key).map_err(Failure::local)?;
+                // The CA checks CAA records again, and may leave the order ready if they forbid it.
                 let finalized = order.finalize_csr(&request).await;
-                finalized.map_err(|error| Failure::of_step("finalize the order", &error))?;
+                finalized.map_err(|error| {
+                    Failure::of_hosts("finalize the order", &error, &open.hosts)
+                })?;
             }
             OrderStatus::Processing | OrderStatus::Valid => {}
         }
-        let chain = order.poll_certificate(&POLLING).await;
-        let chain = chain.map_err(|error| Failure::of_step("download the certificate", &error))?;
-        Ok(Progress::Issued(Box::new(self.certificate(open, &chain, key)?)))
+        match order.poll_certificate(&POLLING).await {
+            Ok(chain) => Ok(Progress::Issued(Box::new(self.certificate(open, &chain, key)?))),
+            Err(_) if order.state().status == OrderStatus::Invalid => {
+                Err(refusal(order, &open.hosts).await)
+            }
+            Err(error) => Err(Failure::of_step("download the certificate", &error)),
+        }
     }
 
     /// Publishes the challenges, or has the CA validate those that are published.
@@ -112,7 +141,7 @@ impl Ca<'_> {
         open: &AcmeOrder,
         order: &mut Order,
     ) -> Result<Progress, Failure> {
-        let failed = |error: Error| Failure::of_step("answer the challenges", &error);
+        let failed = |error: Error| Failure::of_read("answer the challenges", &error);
         let kinds = schedule::challenges(state, self.acme, &open.hosts);
         let (mut challenges, mut authorizations) =
             (open.challenges.clone(), order.authorizations());
@@ -134,7 +163,8 @@ impl Ca<'_> {
             };
             let Some(mut challenge) = kind.and_then(|kind| authorization.challenge(kind)) else {
                 let message = format!("the CA offers none of `tls.acme.challenges` for {host}");
-                return Err(Failure::new(FailureKind::Refused(Vec::new()), message));
+                let others = open.hosts.iter().filter(|it| **it != host).cloned().collect();
+                return Err(Failure::new(FailureKind::Refused(others), message));
             };
             if published.is_none() {
                 let key_authorization = challenge.key_authorization().as_str().to_owned();
@@ -156,6 +186,9 @@ impl Ca<'_> {
             return Ok(Progress::Challenges(challenges));
         }
         match order.poll_ready(&POLLING).await {
+            Err(Error::Timeout(_)) if self.now.abs_diff(open.created) > VALIDATION_SECONDS => {
+                Err(refusal(order, &open.hosts).await)
+            }
             Err(error) if order.state().status != OrderStatus::Invalid => Err(failed(error)),
             _ => Ok(Progress::Validated),
         }
@@ -208,22 +241,21 @@ const fn challenge_type(is_tls_alpn: bool) -> ChallengeType {
 fn is_about_replacing(error: &Error) -> bool {
     verdict(error).is_some()
         || matches!(error, Error::Unsupported(_))
-        || matches!(error, Error::Other(other) if other.to_string().starts_with("replaces"))
+        // Also Boulder's internal error when it cannot look the certificate up.
+        || error.to_string().contains("replaces")
 }
 
-/// The hosts that a problem does not name, if it names any (RFC 8555 §6.7.1).
-fn accepted_hosts(hosts: &[String], problem: &Problem) -> Vec<String> {
-    let named: Vec<_> = problem.subproblems.iter().filter_map(|it| it.identifier.clone()).collect();
-    let is_accepted = |host: &&String| !named.contains(&Identifier::Dns((*host).clone()));
-    hosts.iter().filter(|_| !named.is_empty()).filter(is_accepted).cloned().collect()
-}
-
-/// Why the CA has refused an order, and which of its hosts it has validated.
-async fn refusal(order: &mut Order) -> Failure {
-    let (mut valid, mut causes, mut polls) = (Vec::new(), Vec::new(), 0);
-    let own = order.state().error.as_ref().map(describe);
+/// Why an order is invalid or stays pending, and which of its hosts are not at fault.
+async fn refusal(order: &mut Order, hosts: &[String]) -> Failure {
+    let (mut valid, mut pending, mut causes) = (Vec::new(), Vec::new(), Vec::new());
+    let mut polls = 0;
     let mut authorizations = order.authorizations();
-    while let Some(Ok(mut authorization)) = authorizations.next().await {
+    while let Some(authorization) = authorizations.next().await {
+        // A host whose result is unknown must not be left out.
+        let mut authorization = match authorization {
+            Ok(authorization) => authorization,
+            Err(error) => return Failure::of_read("read why the CA refused the order", &error),
+        };
         while authorization.status == AuthorizationStatus::Pending && polls < RESULT_POLLS_MAX {
             polls += 1;
             sleep(Duration::from_secs(1)).await;
@@ -234,12 +266,28 @@ async fn refusal(order: &mut Order) -> Failure {
         match (authorization.status, problem) {
             (AuthorizationStatus::Valid, _) => valid.push(host),
             (_, Some(problem)) => causes.push(format!("{host}: {}", describe(problem))),
-            (_, None) => {}
+            (AuthorizationStatus::Pending, None) => pending.push(host),
+            (status, None) => {
+                causes.push(format!("{host}: its authorization is {status:?}").to_lowercase());
+            }
         }
     }
-    let causes =
-        if causes.is_empty() { own.unwrap_or("it has expired".into()) } else { causes.join("; ") };
-    Failure::new(FailureKind::Refused(valid), format_args!("the CA refused the order: {causes}"))
+    let (kind, cause) = match &order.state().error {
+        _ if !causes.is_empty() => {
+            (FailureKind::Refused([valid, pending].concat()), causes.join("; "))
+        }
+        Some(problem) => match classify(problem, hosts) {
+            FailureKind::Transient | FailureKind::Limited => {
+                (FailureKind::Refused(Vec::new()), describe(problem))
+            }
+            kind => (kind, describe(problem)),
+        },
+        None if pending.is_empty() => (FailureKind::Unexplained, "it gave no reason".to_owned()),
+        None => {
+            (FailureKind::Refused(valid), format!("it has not validated {}", pending.join(", ")))
+        }
+    };
+    Failure::new(kind, format_args!("the CA refused the order: {cause}"))
 }
 
 fn signing_request(hosts: &[String], key: &[u8]) -> Result<Vec<u8>, rcgen::Error> {

@@ -1,23 +1,20 @@
 //! Decides the leader's next step from the stored state. Pure: time is an argument, in seconds.
-//!
-//! A *round* is an order for all hosts and, if the CA refuses some, orders for the rest.
 
 use aws_lc_rs::digest;
 use tollgate_config::{Acme, ChallengeKind};
-use tollgate_proto::records::{AcmeCertificate, AcmeFailure, AcmeOrder, AcmeState};
+use tollgate_proto::records::{AcmeCertificate, AcmeFailure, AcmeState};
 
-use crate::failure::{Failure, FailureKind};
 use crate::transport::RETRY_AFTER_MAX;
 
-const MINUTE: u64 = 60;
-const HOUR: u64 = 60 * MINUTE;
+pub(crate) const MINUTE: u64 = 60;
+pub(crate) const HOUR: u64 = 60 * MINUTE;
 
-/// An order that has not ended by then is given up: some stay `processing` forever.
-const ORDER_AGE_MAX: u64 = HOUR;
+/// The longest life of an order. Let's Encrypt allows one more certificate for the same hosts in
+/// that time.
+const ORDER_AGE_MAX: u64 = 36 * HOUR;
 
-/// After two days of refusals, the delay rises to half a day. Let's Encrypt pauses a host after
-/// 1,152 failures in a row.
-const FREQUENT_REFUSALS: u32 = 54;
+/// The refusals that fit into the first quarter of an hour.
+const QUICK_REFUSALS: u32 = 5;
 
 /// What the leader does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,8 +37,8 @@ pub(crate) enum Step {
 pub(crate) fn next_step(state: &AcmeState, acme: &Acme, now: u64) -> Option<Step> {
     let failure = state.failure.as_ref().filter(|it| it.settings == settings_digest(acme));
     // A time too far ahead comes from a clock that was wrong.
-    let is_waiting =
-        failure.is_some_and(|it| (1..=RETRY_AFTER_MAX).contains(&it.retry_at.saturating_sub(now)));
+    let is_ahead = |time: u64| (1..=RETRY_AFTER_MAX).contains(&time.saturating_sub(now));
+    let is_waiting = failure.is_some_and(|it| is_ahead(it.retry_at));
     let account = state.account.as_ref().filter(|it| it.directory == acme.directory);
     let certificate = state.certificate.as_ref().filter(|it| it.issuer == issuer(acme));
     let serves = |hosts: &[String]| {
@@ -53,14 +50,20 @@ pub(crate) fn next_step(state: &AcmeState, acme: &Acme, now: u64) -> Option<Step
             return Some(Step::Abandon);
         }
         // An order for only the valid hosts does not wait for the others' next attempt.
-        let is_early = failure.is_some_and(|it| !it.valid_hosts.is_empty());
+        let is_partial = !covers(&order.hosts, &acme.hosts);
+        let is_early = is_partial && failure.is_some_and(|it| !is_ahead(it.resume_at));
         return (!is_waiting || is_early).then_some(Step::Advance);
     }
-    let valid = failure.map_or(&[][..], |it| &it.valid_hosts);
+    // Once that order has failed, one for all hosts goes first.
+    if let Some(failure) = failure
+        && account.is_some()
+        && (failure.resume_at == 0 || is_waiting && !is_ahead(failure.resume_at))
+        && failure.valid_hosts.iter().any(|host| is_due(state, acme, host, now))
+        && may_narrow(state, acme, failure, now)
+    {
+        return Some(Step::Order(failure.valid_hosts.clone()));
+    }
     match account {
-        Some(_) if !valid.is_empty() && !serves(valid) && may_narrow(state, acme, valid, now) => {
-            Some(Step::Order(valid.to_vec()))
-        }
         Some(_) if certificate.is_some_and(|it| now >= it.check_at && now < it.renew_at) => {
             Some(Step::CheckRenewal)
         }
@@ -74,12 +77,21 @@ pub(crate) fn next_step(state: &AcmeState, acme: &Acme, now: u64) -> Option<Step
     }
 }
 
-/// Whether a certificate for only `hosts` may replace the current one. A host that still has a
-/// certificate loses it only in the last sixth of its lifetime.
-fn may_narrow(state: &AcmeState, acme: &Acme, hosts: &[String], now: u64) -> bool {
+/// Whether `host` lacks a certificate whose renewal is still ahead.
+pub(crate) fn is_due(state: &AcmeState, acme: &Acme, host: &String, now: u64) -> bool {
+    let mut all = state.certificate.iter().chain(&state.previous);
+    !all.any(|it| now < it.renew_at && it.hosts.contains(host) && it.issuer == issuer(acme))
+}
+
+/// Whether to order for only the valid hosts. If that leaves out a host of the current certificate,
+/// the quick attempts for all hosts come first, so that a passing failure costs no certificate.
+fn may_narrow(state: &AcmeState, acme: &Acme, failure: &AcmeFailure, now: u64) -> bool {
     state.certificate.as_ref().is_none_or(|current| {
         let mut served = current.hosts.iter().filter(|host| acme.hosts.contains(host));
-        served.all(|host| hosts.contains(host)) || now >= current.not_after - lifetime(current) / 6
+        served.all(|host| failure.valid_hosts.contains(host))
+            || failure.refusals > QUICK_REFUSALS
+            || failure.retry_at > now + HOUR
+            || now >= current.not_after - lifetime(current) / 6
     })
 }
 
@@ -93,7 +105,7 @@ pub(crate) fn issuer(acme: &Acme) -> String {
 }
 
 /// Changes with each setting that could make a failed order succeed.
-fn settings_digest(acme: &Acme) -> Vec<u8> {
+pub(crate) fn settings_digest(acme: &Acme) -> Vec<u8> {
     let Acme { hosts, email, challenges, tls_fingerprint, external_account, .. } = acme;
     let key_id = external_account.as_ref().map(|it| &it.key_id);
     let text =
@@ -112,85 +124,6 @@ pub(crate) fn challenges<'a>(
     let is_full = covers(hosts, &acme.hosts);
     let round = failure.map_or(0, |it| if is_full { it.refusals } else { it.valid_round });
     acme.challenges.iter().copied().cycle().skip(round as usize).take(acme.challenges.len())
-}
-
-/// The state after `step` has failed. `retry_after` is the delay that the CA has asked for.
-pub(crate) fn after_failure(
-    mut state: AcmeState,
-    acme: &Acme,
-    step: &Step,
-    failure: Failure,
-    retry_after: u64,
-    now: u64,
-) -> AcmeState {
-    let settings = settings_digest(acme);
-    let earlier = state.failure.take().filter(|it| it.settings == settings).unwrap_or_default();
-    let count = earlier.count.saturating_add(1);
-    let mut next = AcmeFailure { count, settings, error: failure.message, ..earlier.clone() };
-    let ordered = match (step, state.order.as_ref()) {
-        (Step::Order(hosts), _) | (_, Some(AcmeOrder { hosts, .. })) => hosts.clone(),
-        _ => acme.hosts.clone(),
-    };
-    let delay = match failure.kind {
-        FailureKind::Transient => {
-            next.valid_hosts.clear();
-            doubled(5, count - next.refusals.min(count - 1) - 1).min(HOUR / 4)
-        }
-        FailureKind::AccountGone => {
-            (state.account, state.order, next.valid_hosts) = (None, None, Vec::new());
-            doubled(5, count - 1).min(HOUR)
-        }
-        FailureKind::Refused(mut valid) => {
-            state.order = None;
-            // Each further order of a round has fewer hosts, so the round ends.
-            valid.retain(|host| ordered.contains(host));
-            let valid = Some(valid).filter(|it| !it.is_empty() && !covers(it, &ordered));
-            if covers(&ordered, &acme.hosts) {
-                if let Some(valid) = valid {
-                    (next.valid_hosts, next.valid_round) = (valid, earlier.refusals);
-                }
-                next.refusals = earlier.refusals.saturating_add(1);
-                refusal_delay(next.refusals)
-            } else {
-                next.valid_hosts = valid.unwrap_or_default();
-                let both = format_args!("{}; then {}", earlier.error, next.error);
-                next.error = Failure::local(both).message;
-                earlier.retry_at.saturating_sub(now).max(refusal_delay(0))
-            }
-        }
-    };
-    if retry_after > 0 {
-        next.valid_hosts.clear();
-    }
-    state.failure = Some(AcmeFailure { retry_at: now + delay.max(retry_after), ..next });
-    state
-}
-
-/// The state after the open order has yielded `certificate`.
-pub(crate) fn after_issue(
-    mut state: AcmeState,
-    acme: &Acme,
-    certificate: AcmeCertificate,
-) -> AcmeState {
-    // The hosts that were left out keep their error and their next attempt.
-    state.failure.take_if(|_| covers(&certificate.hosts, &acme.hosts));
-    state.failure.iter_mut().for_each(|failure| failure.valid_hosts.clear());
-    AcmeState { certificate: Some(certificate), order: None, ..state }
-}
-
-/// The delay after this many refused orders. Let's Encrypt allows five failed validations for a
-/// host at once, and one more every twelve minutes.
-fn refusal_delay(refusals: u32) -> u64 {
-    match refusals {
-        // The other type of challenge, or an edge that was just starting.
-        ..=1 => 10,
-        2..FREQUENT_REFUSALS => doubled(MINUTE, refusals - 2).min(HOUR),
-        _ => 12 * HOUR,
-    }
-}
-
-fn doubled(first: u64, times: u32) -> u64 {
-    first << times.min(20)
 }
 
 /// Sets when a certificate is renewed: within the CA's latest valid window (RFC 9773 §4.2), or else
@@ -222,4 +155,4 @@ fn lifetime(certificate: &AcmeCertificate) -> u64 {
 
 #[cfg(test)]
 #[path = "schedule_tests.rs"]
-mod tests;
+pub(crate) mod tests;

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use tollgate_proto::records::AcmeAccount;
+use tollgate_proto::records::{AcmeAccount, AcmeOrder};
 
 use super::*;
+use crate::failure::{Failure, FailureKind};
+use crate::round::{after_failure, after_issue};
 
 const DAY: u64 = 24 * HOUR;
 
@@ -12,7 +14,7 @@ fn hosts(names: &str) -> Vec<String> {
     names.chars().map(String::from).collect()
 }
 
-fn acme(names: &str) -> Acme {
+pub(crate) fn acme(names: &str) -> Acme {
     let tls = rustls::ClientConfig::builder_with_provider(tollgate_listen::tls::pem::provider());
     let tls = tls.with_safe_default_protocol_versions().unwrap();
     Acme {

@@ -72,13 +72,19 @@ pub(crate) fn key_file(dir: &Path) -> anyhow::Result<PeerSecret> {
     Ok(PeerSecret::new(&key))
 }
 
-/// A crash leaves a whole key or none.
 fn create(path: &Path, key: &mut [u8]) -> io::Result<()> {
     getrandom::fill(key).map_err(|error| io::Error::other(error.to_string()))?;
-    let staged = path.with_extension("new");
-    let mut file = private_fs::create(&staged)?;
-    file.write_all(key).and_then(|()| file.sync_all())?;
-    std::fs::rename(staged, path)?;
+    write_whole(path, key)
+}
+
+/// Writes a private file. A crash or a second writer leaves a whole file or none.
+pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let unique = getrandom::u32().map_err(|error| io::Error::other(error.to_string()))?;
+    let staged = path.with_extension(format!("{unique:x}.new"));
+    let mut file = private_fs::create_new(&staged)?;
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    let renamed = written.and_then(|()| std::fs::rename(&staged, path));
+    renamed.inspect_err(|_| drop(std::fs::remove_file(&staged)))?;
     path.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
 }
 

@@ -56,6 +56,7 @@ pub(crate) enum AdminOp {
     SetClock,
     ListRollouts,
     ChangeRollout,
+    RetryAcme,
     Activity,
     CreateDashboardLink,
 }
@@ -67,6 +68,7 @@ impl AdminOp {
         matches!(self, Self::ListKeys | Self::ShowKey | Self::ListClients | Self::ShowClient)
             || matches!(self, Self::ChangeClient | Self::UpsertClient | Self::DeleteClient)
             || matches!(self, Self::ListRevocations | Self::ListBlocks | Self::ListTokens)
+            || matches!(self, Self::RetryAcme)
             || matches!(
                 self,
                 Self::Usage | Self::UsageHistory | Self::Balances | Self::Dependencies
@@ -145,6 +147,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/v1/usage/set-clock", Role::Admin, AdminOp::SetClock),
     endpoint("GET", "/v1/rollouts", Role::Viewer, AdminOp::ListRollouts),
     endpoint("POST", "/v1/rollouts/NAME", Role::Operator, AdminOp::ChangeRollout),
+    endpoint("POST", "/v1/acme/retry", Role::Operator, AdminOp::RetryAcme),
     endpoint("GET", "/v1/activity", Role::Viewer, AdminOp::Activity),
     endpoint("POST", "/v1/dashboard/links", Role::Admin, AdminOp::CreateDashboardLink),
 ];

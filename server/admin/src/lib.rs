@@ -4,6 +4,7 @@
 //! `api::json` or `grpc` then passes it to the module of its resource, which depends on neither.
 //! The response types are in `tollgate-admin-api`.
 
+mod acme;
 mod activity;
 mod api;
 mod backup;

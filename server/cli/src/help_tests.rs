@@ -114,7 +114,8 @@ fn every_group_has_default_subcommand() {
     for (words, command) in all() {
         let is_group = command.get_subcommands().next().is_some() && words != "tollgate";
         // These have no subcommand that only reads.
-        if is_group && !["tollgate import", "tollgate credits"].contains(&&*words) {
+        if is_group && !["tollgate import", "tollgate credits", "tollgate acme"].contains(&&*words)
+        {
             let call = with_default_subcommand(words.split(' ').map(Into::into).collect());
             assert!(Cli::try_parse_from(&call).is_ok(), "{call:?}");
         }

@@ -2,6 +2,7 @@
 //! identifies the invoked command, `exit.rs` has the exit codes, `error.rs` the errors, `output/`
 //! the formats, `client/` the admin API client, `confirm.rs` the confirmation of changes.
 
+mod acme;
 mod admin;
 mod backup;
 mod blocks;
@@ -164,6 +165,8 @@ enum Command {
     Usage(usage::UsageArgs),
     /// Start, inspect and control canary rollouts
     Canary(canary::CanaryArgs),
+    /// Retry a failed order for the edge's certificate
+    Acme(acme::AcmeArgs),
     /// Explain the decision for a request without charging any limit
     Explain(Box<explain::ExplainArgs>),
     /// Convert the configuration of other software
@@ -274,6 +277,7 @@ pub fn run(
         Some(Command::Revocations(revocations)) => revocations.run(),
         Some(Command::Usage(usage)) => usage.run(),
         Some(Command::Canary(canary)) => canary.run(),
+        Some(Command::Acme(acme)) => acme.run(),
         Some(Command::Explain(explain)) => explain.run(),
         Some(Command::Import(import)) => import.run(),
         Some(Command::Status(status)) => status.run(),

@@ -111,6 +111,8 @@ declare_actions! {
     /// A rollout's weight changed, or it was paused or ended. If unknown: Run
     /// `tollgate canary status`.
     RolloutChanged = "rollout_changed" "rollout updated",
+    /// A failed ACME order was made due. If unknown: Run `tollgate status`.
+    AcmeRetried = "acme_retried" "ACME order retried",
     /// A dashboard link was created.
     DashboardLinkCreated = "dashboard_link_created" "dashboard link created",
 }

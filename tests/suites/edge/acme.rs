@@ -110,7 +110,7 @@ impl Fleet {
         let token = cluster.nodes()[0].run_json(&create.split(' ').collect::<Vec<_>>())?;
         let config = format!(
             "listeners:\n  admin: {{address: '127.0.0.1:0'}}\n{edge}telemetry: {{log_format: json}}
-upstreams: {{nodes: {{endpoints: {nodes:?}, protocol: http2}}}}\n{ROUTES}"
+upstreams: {{nodes: {{endpoints: {nodes:?}, protocol: http2}}}}\nnode: {{data_dir: .}}\n{ROUTES}"
         );
         for _ in 0..2 {
             let dir = tempfile::tempdir()?;
@@ -155,6 +155,13 @@ async fn one_order_serves_nodes_and_edges() -> anyhow::Result<()> {
     let first = fleet.wait_certificate(&pebble, &[]).await?;
     let names: Vec<_> = fleet.cluster.nodes().iter().map(|node| node.name()).collect();
     names.iter().try_for_each(|name| fleet.cluster.kill(name))?;
+    // An edge that restarts now has its own copy.
+    let (edge, dir) = fleet.edges.remove(1);
+    drop(edge);
+    let edge = StandaloneEdge::start(&dir, &[]).await?;
+    connect_trusting(&pebble.root().await?, edge_addresses(&edge.process)[0], HOSTS[0]).await?;
+    ensure!(has_file_with(dir.path(), &first) && !has_file_with(dir.path(), PRIVATE_KEY));
+    fleet.edges.push((edge, dir));
     fleet.cluster.start_all_again(&names).await?;
     assert_eq!(fleet.wait_certificate(&pebble, &[]).await?, first);
     assert_eq!(pebble.counts(), [1, 1]);
@@ -360,5 +367,8 @@ async fn retry_after_outlasts_a_restart() -> anyhow::Result<()> {
     node.restart().await?;
     assert_eq!(wait_failure(&node).await?, before);
     assert_eq!(pebble.requests("/order-plz").len(), 1);
+    assert_eq!(node.run_json(&["acme", "retry"])?["last_error"], before["error"]);
+    node.wait_events("acme_failed", 1).await?;
+    assert_eq!(pebble.requests("/order-plz").len(), 2);
     Ok(())
 }

@@ -46,7 +46,8 @@ pub use self::reservations::{
     HoldRow, HoldState, ReservationRow, Reservations, ReservationsReleased,
 };
 pub use self::status::{
-    AcmeView, ConfigView, LedgerView, ListenerView, RouteMismatchView, ServerView, Status, TlsView,
+    AcmeRetried, AcmeView, ConfigView, LedgerView, ListenerView, RouteMismatchView, ServerView,
+    Status, TlsView,
 };
 pub use self::tokens::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 pub use self::traffic::{

@@ -191,3 +191,15 @@ pub struct LedgerView {
     #[serde(default)]
     pub durable_bytes: usize,
 }
+
+/// The response of `POST /v1/acme/retry`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AcmeRetried {
+    /// The configured hosts.
+    pub hosts: Vec<String>,
+    /// Why the last attempt failed.
+    pub last_error: String,
+    /// Whether this was a dry run, which changes nothing.
+    pub dry_run: bool,
+}

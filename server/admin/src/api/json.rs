@@ -20,7 +20,7 @@ use crate::keys::KeyFilter;
 use crate::request::{
     Query, ROWS_MAX, TOP_ROWS_DEFAULT, Write, parse_body, parse_counter_key, parse_name,
 };
-use crate::{cluster, codes, dashboard_links, limits, reservations, tokens};
+use crate::{acme, cluster, codes, dashboard_links, limits, reservations, tokens};
 
 // The shapes of bodies, with which their parse errors begin.
 const KEY: &str = "the API key fields `client`, `name`, `user`, `tier`, `roles`, `scopes`, \
@@ -143,6 +143,7 @@ impl Call<'_> {
             | Op::Balances
             | Op::SetClock
             | Op::DeleteUsage => self.dispatch_clients().await?,
+            Op::RetryAcme => json(&acme::retry(decider, &api.node.registry, write()?).await?),
             Op::ListRollouts => json(&api.rollouts().list(query)?),
             Op::ChangeRollout => json(&api.rollouts().change(write()?, id, body).await?),
         })

@@ -78,6 +78,7 @@ const TABLE: &[(AdminOp, [u16; 9])] = &[
     (AdminOp::SetClock, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
     (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    (AdminOp::RetryAcme, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
     (AdminOp::Activity, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
     (AdminOp::CreateDashboardLink, [401, 401, 401, 401, 403, 403, 403, 403, 200]),
 ];

@@ -6,21 +6,17 @@ use tollgate_admin_api::view;
 
 use super::operation::{Operation, STALE_TOKENS, Security, json_response};
 use super::schemas::Schemas;
-use super::{activity, blocks, clients, explain, revocations};
+use super::{activity, blocks, clients, edge, explain, revocations};
 use crate::cluster::ClusterRequest;
 use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use crate::keys::request::{
     CreateKeyRequest, ImportKeysRequest, RotateKeyRequest, UpdateKeyRequest,
 };
 use crate::reservations::ReleaseRequest;
-use crate::rollouts::RolloutRequest;
 use crate::tokens::CreateTokenRequest;
 
 /// A 503 of every operation on what the members of a cluster share.
 const REMOVED: &str = "`removed`: this node was removed from its cluster.";
-
-/// A 404 of operations on rollouts.
-const NO_ROLLOUT: &str = "`no_rollout`: no rollout with this name is configured.";
 
 pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
     ENDPOINTS.iter().map(|verb| OperationBuilder { verb, schemas }.build()).collect()
@@ -93,7 +89,8 @@ impl OperationBuilder<'_> {
             _ if clients::PATHS.iter().any(|it| self.verb.path.starts_with(it)) => {
                 clients::operation(self)
             }
-            AdminOp::ListRollouts | AdminOp::ChangeRollout => rollouts(self),
+            AdminOp::ListRollouts | AdminOp::ChangeRollout => edge::rollouts(self),
+            AdminOp::RetryAcme => edge::retry_acme(self),
             AdminOp::Activity | AdminOp::CreateDashboardLink => activity::operation(self),
             _ => keys(self),
         }
@@ -253,20 +250,6 @@ fn reservations(builder: OperationBuilder<'_>) -> Operation {
         )
         .query("after", "The `next` value of the previous page.", &after)
         .scanned_page_size()
-}
-
-fn rollouts(builder: OperationBuilder<'_>) -> Operation {
-    if builder.verb.op == AdminOp::ListRollouts {
-        return builder
-            .returning::<view::Rollouts>("listRollouts", "Lists rollouts and their progress.")
-            .query("name", "Filters by name.", &text())
-            .error(404, NO_ROLLOUT);
-    }
-    let about = "Starts, changes or aborts a rollout.";
-    let operation =
-        builder.with_body::<RolloutRequest, view::RolloutChanged>("changeRollout", about);
-    let operation = operation.path_param("The rollout's name.", &text());
-    with_write_errors(operation.error(404, NO_ROLLOUT).dry_run())
 }
 
 fn tokens(builder: OperationBuilder<'_>) -> Operation {

@@ -10,6 +10,7 @@ mod blocks;
 mod clients;
 mod decisions;
 mod descriptions;
+mod edge;
 mod explain;
 mod operation;
 mod plain;

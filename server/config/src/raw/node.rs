@@ -28,7 +28,7 @@ pub(crate) struct RawNode {
     /// file. Default: none.
     ///
     /// Without it, they are lost when the node stops. Cluster members must use `cluster.data_dir`
-    /// instead.
+    /// instead. A standalone edge keeps its ACME certificate there, if the directory exists.
     pub(crate) data_dir: String,
     /// Whether a single node or a cluster refuses to start empty. Default: false.
     ///

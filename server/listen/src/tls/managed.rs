@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::server::{Acceptor, NoServerSessionStorage};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -34,7 +34,7 @@ pub struct ManagedCert(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    certificate: ArcSwapOption<NamedCert>,
+    certificates: ArcSwap<Vec<Arc<NamedCert>>>,
     challenges: watch::Sender<Vec<Challenge>>,
     status: ArcSwap<AcmeStatus>,
 }
@@ -87,9 +87,10 @@ impl ManagedCert {
             .map(Arc::new)
     }
 
-    /// Serves this certificate on new connections.
-    pub fn install(&self, identity: Arc<CertifiedKey>) {
-        self.0.certificate.store(Some(Arc::new(NamedCert::new(identity))));
+    /// Serves these certificates on new connections. A host gets the first that names it.
+    pub fn install(&self, identities: Vec<Arc<CertifiedKey>>) {
+        let named = identities.into_iter().map(NamedCert::new).map(Arc::new);
+        self.0.certificates.store(Arc::new(named.collect()));
     }
 
     /// Replaces the challenges that are answered.
@@ -107,8 +108,8 @@ impl ManagedCert {
         self.0.status.load_full()
     }
 
-    pub(super) fn current(&self) -> Option<Arc<NamedCert>> {
-        self.0.certificate.load_full()
+    pub(super) fn current(&self) -> Arc<Vec<Arc<NamedCert>>> {
+        self.0.certificates.load_full()
     }
 
     /// The response to an HTTP-01 request, if its token is ours (RFC 8555 §8.3).

@@ -63,10 +63,11 @@ impl SniResolver {
     /// `None` until the managed certificate is issued, if there is no other.
     fn select(&self, name: Option<&str>) -> Option<Arc<NamedCert>> {
         let name = name.map(str::to_ascii_lowercase).unwrap_or_default();
-        let managed = self.managed.as_ref().and_then(ManagedCert::current);
+        let managed = self.managed.as_ref().map(ManagedCert::current);
+        let managed = managed.as_deref().map_or(&[][..], Vec::as_slice);
         let exact = managed.iter().chain(&self.files).find(|named| named.matches_exactly(&name));
         let matching = exact.or_else(|| self.files.iter().find(|named| named.matches(&name)));
-        matching.or(self.files.first()).or(managed.as_ref()).cloned()
+        matching.or(self.files.first()).or(managed.first()).cloned()
     }
 
     pub(super) fn has_certificate(&self) -> bool {
@@ -75,11 +76,14 @@ impl SniResolver {
 
     /// The hosts of the certificate selected for `name`; `None` if there is only one.
     pub(super) fn names(&self, name: Option<&str>) -> Option<Hosts> {
-        let managed = self.managed.as_ref().and_then(ManagedCert::current);
+        let managed = self.managed.as_ref().map(ManagedCert::current);
+        let managed = managed.as_deref().map_or(&[][..], Vec::as_slice);
         let all = match (managed, self.files.len()) {
-            (None, ..=1) | (_, 0) => return None,
-            (None, _) => Arc::clone(&self.names),
-            (Some(managed), _) => self.names.iter().chain(&*managed.names).cloned().collect(),
+            ([], ..=1) | (_, 0) => return None,
+            ([], _) => Arc::clone(&self.names),
+            _ => {
+                self.names.iter().chain(managed.iter().flat_map(|it| &*it.names)).cloned().collect()
+            }
         };
         Some((Arc::clone(&self.select(name)?.names), all))
     }
@@ -104,6 +108,17 @@ mod tests {
         let Made { cert, signing_key } = generate_simple_self_signed(names).unwrap();
         let key = PrivateKeyDer::try_from(signing_key.serialize_der()).unwrap();
         Arc::new(CertifiedKey::from_der(vec![cert.der().clone()], key, &provider()).unwrap())
+    }
+
+    #[test]
+    fn earlier_managed_certificate_serves_the_rest() {
+        let all = vec![identity(&["a"]), identity(&["a", "b"])];
+        let managed = ManagedCert::default();
+        managed.install(all.clone());
+        let resolver = SniResolver::new(Vec::new(), Some(managed));
+        for (name, index) in [("a", 0), ("b", 1), ("c", 0)] {
+            assert!(Arc::ptr_eq(&resolver.select(Some(name)).unwrap().identity, &all[index]));
+        }
     }
 
     #[test]
