@@ -55,7 +55,11 @@ pub(crate) async fn serve(arguments: &Arguments) -> anyhow::Result<()> {
     }));
     let chain = vec![CertificateDer::from_pem_file(&arguments.pem)?];
     let key = PrivateKeyDer::from_pem_file(&arguments.pem)?;
-    let mut tls = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?;
+    let provider = tokio_rustls::rustls::crypto::aws_lc_rs::default_provider().into();
+    let mut tls = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, key)?;
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let secure = forwarder.accept(arguments.secure, Some(Arc::new(tls).into()));
     tokio::try_join!(secure, forwarder.accept(arguments.address, None)).map(drop)

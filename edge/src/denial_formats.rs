@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
-use tollgate_core::path::normalize;
 use tollgate_core::route::{HeaderLookup, Match, RouteRequest, normalize_host};
 
 use crate::caching;
@@ -95,12 +94,15 @@ impl DenialFormats {
     /// itself, because blocks and limits can deny a request before that is done.
     pub fn render(&self, denied: &DeniedRequest<'_>) -> Option<FormattedDenial> {
         let &DeniedRequest { method, host, headers, client, .. } = denied;
-        let path = normalize(denied.target, self.table.tolerated).ok()?;
+        let RouteTable { routes, tolerated, .. } = &*self.table;
+        let routed_host = normalize_host(host).unwrap_or_default();
+        let request =
+            RouteRequest { headers, source: client, ..RouteRequest::new(&routed_host, "", method) };
+        let path = routes.normalize(denied.target, *tolerated, || request).ok()?;
         let id = denied.route.or_else(|| {
-            let (host, query) = (&*normalize_host(host)?, path.query.unwrap_or_default());
-            let request =
-                RouteRequest { host, path: path.matched(), method, query, headers, source: client };
-            self.table.routes.find(&request).map(|(_, route)| &*route.id)
+            let query = path.query.unwrap_or_default();
+            let found = routes.find(&RouteRequest { path: path.matched(), query, ..request });
+            found.map(|(_, route)| &*route.id)
         })?;
         let (route_id, route) = self.by_id.get_key_value(id)?;
         let matches = route.paths.iter().find(|it| it.path.matches(path.matched()));

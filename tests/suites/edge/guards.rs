@@ -102,7 +102,7 @@ async fn loop_ends_after_ten_passes() -> anyhow::Result<()> {
     let sections = "upstreams: {next: {endpoints: ['127.0.0.1:1'], retry_on: [5xx]}}
 limits: {passes: {by: [ip], limit: 11, window: 365d}}
 routes: [{id: all, auth: none, limits: [passes], upstream: next}]";
-    let mut node = Tollgate::builder().edge("").sections(sections).start().await?;
+    let node = Tollgate::builder().edge("").sections(sections).start().await?;
     let edge = node.edge_addr()?;
     let config = std::fs::read_to_string(node.dir().join("tollgate.yaml"))?;
     node.replace_config(&config.replace("'127.0.0.1:1'", &format!("'{edge}'")))?;

@@ -11,7 +11,7 @@ async fn self_signed_server() -> anyhow::Result<Tollgate> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::new(["127.0.0.1".to_owned()])?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let tls = "tls: {cert: own.crt, key: own.key, client_ca: own.crt}";
+    let tls = "tls: {cert: own.crt, key: own.key, client_ca: own.crt, client_auth: require}";
     Tollgate::builder()
         .file("own.crt", &params.self_signed(&key)?.pem())
         .file("own.key", &key.serialize_pem())

@@ -225,7 +225,10 @@ async fn shutdown_flushes_both_signals_over_tls() -> anyhow::Result<()> {
     let (issued, roots) = (ca.issue("localhost")?, dir.path().join("ca.pem"));
     std::fs::write(&roots, ca.pem())?;
     let chain = vec![CertificateDer::from_pem_slice(issued.cert.as_bytes())?];
-    let tls = rustls::ServerConfig::builder().with_no_client_auth();
+    let provider = rustls::crypto::aws_lc_rs::default_provider().into();
+    let tls = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth();
     let tls = Arc::new(
         tls.with_single_cert(chain, PrivateKeyDer::from_pem_slice(issued.key.as_bytes())?)?,
     );
