@@ -8,6 +8,7 @@ use http::{HeaderMap, Response};
 use tollgate_runtime::boxed::out_of_line;
 
 use crate::DirectResponse;
+use crate::caching;
 use crate::cors::{Cors, UpstreamHeaders};
 use crate::decide::{AdmissionState, Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
@@ -220,6 +221,10 @@ fn add_always_headers(headers: &mut HeaderMap, ctx: &RoutedRequest<'_>) {
     let vars = TemplateVars::new(ctx);
     let all = ctx.route.always_headers.iter();
     add_absent(headers, all.map(|(name, value)| (name.clone(), value.render(&vars))).collect());
+    let is_personal = ctx.route.always_headers.iter().any(|(_, value)| value.is_personal());
+    if is_personal && ctx.route.caching.is_personal() {
+        caching::make_private(headers);
+    }
 }
 
 fn content_length(headers: &HeaderMap) -> Option<u64> {

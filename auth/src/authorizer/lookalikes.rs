@@ -52,6 +52,23 @@ impl Authorizer {
         for path in &path.alternatives().unwrap_or_default() {
             readings.extend(self.table.readings(route, request, &RouteRequest { path, ..sent })?);
         }
+        if route.matcher.path_forms != PathOptions::default() && route.terms.has_spellings() {
+            let others = path.other_splits(self.tolerated);
+            for path in others.iter().filter(|path| route.matcher.path.matches(path)) {
+                let target = format!("{path}?{}", sent.query);
+                readings.push(Reading {
+                    route,
+                    method: request.method,
+                    target,
+                    cause: Cause::Spelling,
+                });
+                readings.extend(self.table.readings(
+                    route,
+                    request,
+                    &RouteRequest { path, ..sent },
+                )?);
+            }
+        }
         Ok(readings)
     }
 

@@ -154,6 +154,7 @@ impl Authorizer {
         let (host, path) = match request.normalized {
             Some(NormalizedTarget { host, path, .. }) => (host, path),
             None => {
+                self.table.check_spellings(&request.headers)?;
                 parsed = self.normalize(request)?;
                 (&*parsed.0, &parsed.1)
             }

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use tollgate_core::route::{
     CoveredRoute, Lookalikes, Match, Overlap, Routes, Spellings, UnreachableRoute,
 };
 
 use super::Rule;
-use crate::RouteLimit;
 use crate::policy::Terms;
+use crate::{Denial, Headers, RouteLimit, reasons};
 
 /// Stands for each method that no route or expression names.
 pub(super) const UNNAMED_METHOD: &str = "UNNAMED";
@@ -29,6 +29,8 @@ pub struct RuleTable {
     pub(super) by_id: HashMap<Arc<str>, Arc<Route>>,
     /// The methods that an override can name. Other values are the application's own.
     pub(super) methods: BTreeSet<Arc<str>>,
+    /// The request headers that routes match and expressions name.
+    judged_headers: HashSet<Box<str>>,
 }
 
 /// One path of a route.
@@ -66,7 +68,11 @@ impl RuleTable {
         let mut table = Self { routes, lookalikes, methods, ..Self::default() };
         for (index, (matcher, rule)) in all.iter().enumerate() {
             let of_limits = rule.limits.iter().flat_map(RouteLimit::expressions);
-            let terms = Terms::new(rule.allow.iter().map(|policy| &**policy).chain(of_limits));
+            let policies = Vec::from_iter(rule.allow.iter().map(|it| &**it).chain(of_limits));
+            let named = policies.iter().filter_map(|policy| policy.header_names()).flatten();
+            table.judged_headers.extend(named.cloned());
+            table.judged_headers.extend(matcher.headers.iter().map(|it| Box::from(&*it.name)));
+            let terms = Terms::new(policies.into_iter());
             let overlap = overlaps[&*rule.id];
             let counts_suffix =
                 spellings.path_suffixes && rule.limits.iter().any(RouteLimit::counts_by_path);
@@ -87,6 +93,22 @@ impl RuleTable {
             table.by_index.push(route);
         }
         Ok(table)
+    }
+
+    /// Refuses a header that a CGI upstream reads as one that rules judge. The edge does that itself.
+    #[inline]
+    pub(super) fn check_spellings(&self, headers: &Headers<'_>) -> Result<(), Denial> {
+        let judged = &self.judged_headers;
+        let is_other = |name: &str| {
+            name.contains('_')
+                && !judged.contains(name)
+                && judged.contains(&*name.replace('_', "-"))
+        };
+        if !judged.is_empty() && headers.iter().any(|(name, _)| is_other(name)) {
+            let message = "a request header name has `_` where the gateway expects `-`";
+            return Err(Denial::with_message(reasons::AMBIGUOUS_ROUTE, message));
+        }
+        Ok(())
     }
 
     /// The positions of the routes, by request.

@@ -47,6 +47,32 @@ impl NormalizedPath<'_> {
         }
         Ok(alternatives)
     }
+
+    /// The other paths that a server sees if it splits this one at `%2F`, cuts its segments at `;`,
+    /// or does both in any order. All upstreams read the `literal` forms as Tollgate does.
+    pub fn other_splits(&self, literal: PathOptions) -> Vec<String> {
+        let split = |path: &str| match literal.encoded_slash {
+            true => path.to_owned(),
+            false => path.replace("%2F", "/").replace("%5C", "/"),
+        };
+        let cut = |path: &str| {
+            let is_end = |letter| letter == ';' && !literal.semicolon;
+            Vec::from_iter(path.split('/').filter_map(|it| it.split(is_end).next())).join("/")
+        };
+        let merging = PathOptions { empty_segments: false, ..PathOptions::ALL };
+        let alternatives = self.alternatives().unwrap_or_default();
+        let mut others = Vec::new();
+        for path in alternatives.iter().map(String::as_str).chain([self.matched()]) {
+            for other in [split(path), cut(path), split(&cut(path)), cut(&split(path))] {
+                if let Some(other) = normalize(&other, merging).ok().filter(|_| other != path) {
+                    others.push(other.matched().to_owned());
+                }
+            }
+        }
+        others.sort_unstable();
+        others.dedup();
+        others
+    }
 }
 
 /// Normalizes a path that must have no dot segments.

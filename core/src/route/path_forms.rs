@@ -49,33 +49,14 @@ impl<T> Routes<T> {
             Ok(_) => return None,
             Err(error) => return Some(Err(error)),
         };
-        // `/admin%2Fx` on the route `/*` must not pass by the route `/admin/*`, for whose upstream
-        // nobody has vouched.
-        let passes_by = |reading: &str| {
-            find(reading).is_some_and(|(other_rank, other, _)| {
-                other_rank < rank && normalize(target, common.union(other.path_forms)).is_err()
-            })
-        };
-        let alternatives = path.alternatives().unwrap_or_default();
-        let paths = alternatives.iter().map(String::as_str).chain([path.matched()]);
-        let readings = Vec::from_iter(paths.flat_map(other_splits));
+        // `/admin%2Fx` on the route `/*` must not pass by the route `/admin/*`.
+        let passes_by = |reading: &str| find(reading).is_some_and(|(other, ..)| other < rank);
+        let readings = path.other_splits(common);
         if readings.iter().any(|reading| passes_by(reading) || passes_by(&lower_case(reading))) {
             return Some(Err(PathError::OtherRoute));
         }
         Some(Ok(path))
     }
-}
-
-/// The path for servers that split it at `%2F`, cut its segments at `;`, or do both in any order.
-fn other_splits(path: &str) -> impl Iterator<Item = String> {
-    let split = |path: &str| path.replace("%2F", "/").replace("%5C", "/");
-    let cut = |path: &str| {
-        Vec::from_iter(path.split('/').filter_map(|segment| segment.split(';').next())).join("/")
-    };
-    let all = [split(path), cut(path), split(&cut(path)), cut(&split(path))];
-    let merging = PathOptions { empty_segments: false, ..PathOptions::ALL };
-    let others = all.into_iter().filter(move |other| other != path);
-    others.filter_map(move |other| Some(normalize(&other, merging).ok()?.matched().to_owned()))
 }
 
 #[cfg(test)]
@@ -90,6 +71,7 @@ mod tests {
             ("/s3/*", PathOptions { dot_segments: true, ..PathOptions::ALL }),
             ("/s3/admin/*", none),
             ("/projects/:id/issues", PathOptions { encoded_slash: true, ..none }),
+            ("/s3/keyed/*", PathOptions::ALL),
             ("/*", none),
         ];
         let routes = routes.map(|(path, path_forms)| {
@@ -115,6 +97,7 @@ mod tests {
             ("/s3/..%2Fa", "encoded_slash"),
             ("/s3/admin/a;b", "semicolon"),
             ("/s3/admin%2Fa", "other_route"),
+            ("/s3/keyed%5Ca", "other_route"),
             ("/s3/%2FAdmin;x/a", "other_route"),
             ("/s3/admin%253B/a", "other_route"),
             ("/s3/admin%09/a", "other_route"),

@@ -26,6 +26,7 @@ struct State {
     merged: VecDeque<Vec<u8>>,
     /// The bytes that remain, if the message has a length.
     remaining: Option<u64>,
+    is_wanted: bool,
     /// The task that waits for the other clones to be dropped.
     heir: Option<Waker>,
 }
@@ -38,7 +39,8 @@ impl OpenBodies {
     /// The body of the message with these headers.
     pub(crate) fn open(&self, stream: RecvStream, headers: &HeaderMap) -> Http2Body {
         let remaining = headers.get(CONTENT_LENGTH).and_then(|it| it.to_str().ok()?.parse().ok());
-        let state = State { stream, merged: VecDeque::new(), remaining, heir: None };
+        let state =
+            State { stream, merged: VecDeque::new(), remaining, is_wanted: false, heir: None };
         let state = Rc::new(RefCell::new(state));
         let mut all = self.0.borrow_mut();
         if all.len() == all.capacity() {
@@ -74,6 +76,11 @@ impl State {
 }
 
 impl Http2Body {
+    /// Whether anybody has begun to read the body.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.0.borrow().is_wanted
+    }
+
     /// Polls until no other clone can read the body.
     pub(crate) fn poll_unshared(&self, cx: &Context<'_>) -> Poll<()> {
         if Rc::strong_count(&self.0) == 1 {
@@ -100,7 +107,8 @@ impl Body for Http2Body {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        let State { stream, merged, remaining, .. } = &mut *self.0.borrow_mut();
+        let State { stream, merged, remaining, is_wanted, .. } = &mut *self.0.borrow_mut();
+        *is_wanted = true;
         let data = match merged.pop_front() {
             Some(data) => Some(Bytes::from(data)),
             None => ready!(stream.poll_data(cx)?),

@@ -360,6 +360,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
             match Pin::new(&mut this.stream).poll_read(cx, &mut read) {
                 Poll::Ready(Ok(())) if !read.filled().is_empty() => {
                     this.lingered += read.filled().len();
+                    this.timer.record_progress();
                 }
                 Poll::Pending if !this.timer.is_expired(cx, Some(Phase::Linger)) => {
                     return Poll::Pending;

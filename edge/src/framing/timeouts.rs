@@ -41,13 +41,16 @@ pub(crate) enum Phase {
 pub(crate) struct ReadTimer {
     timeouts: ReadTimeouts,
     phase: Phase,
+    /// Ticks without progress.
     ticks: u32,
+    /// Ticks of the lingering close, which is the last phase.
+    lingered: u32,
     alarm: Option<PollTimer>,
 }
 
 impl ReadTimer {
     pub(crate) const fn new(timeouts: ReadTimeouts) -> Self {
-        Self { timeouts, phase: Phase::Idle, ticks: 0, alarm: None }
+        Self { timeouts, phase: Phase::Idle, ticks: 0, lingered: 0, alarm: None }
     }
 
     /// The client has sent something. A head that comes byte by byte is no progress.
@@ -70,6 +73,7 @@ impl ReadTimer {
         let alarm = self.alarm.get_or_insert_with(|| PollTimer::after(tick));
         while alarm.poll_elapsed(cx) {
             self.ticks += 1;
+            self.lingered += u32::from(phase == Phase::Linger);
             alarm.reset_after(tick);
         }
         let max = match phase {
@@ -79,7 +83,7 @@ impl ReadTimer {
             // The next tick may be imminent.
             Phase::Linger => 1,
         };
-        self.ticks > max
+        self.ticks > max || self.lingered > body
     }
 }
 
@@ -109,5 +113,17 @@ mod tests {
             steps += 1;
         }
         assert!((10..=20).contains(&steps), "{steps}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn progress_prolongs_linger_within_bound() {
+        let timeouts = ReadTimeouts::default();
+        let mut timer = ReadTimer::new(timeouts);
+        for _ in 0..=timeouts.body {
+            assert!(!is_expired(&mut timer, Phase::Linger).await);
+            timer.record_progress();
+            advance(timeouts.tick).await;
+        }
+        assert!(is_expired(&mut timer, Phase::Linger).await);
     }
 }

@@ -25,7 +25,8 @@ static HOP_BY_HOP: LazyLock<NameSet> = LazyLock::new(|| {
 
 /// Headers that a client may not remove via `Connection`, because upstreams rely on them
 /// (CVE-2024-45410).
-const PROTECTED: [&str; 9] = [
+const PROTECTED: [&str; 10] = [
+    "cdn-loop",
     "host",
     "content-length",
     "transfer-encoding",

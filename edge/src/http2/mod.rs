@@ -72,6 +72,7 @@ pub(crate) async fn serve<D: Decide>(
         tasks: TaskTracker::new(),
         bodies: Rc::default(),
         progress: Rc::default(),
+        unwatched: Rc::default(),
         date: RefCell::default(),
     });
     let inbound = Rc::new(Inbound::default());

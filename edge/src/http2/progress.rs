@@ -19,7 +19,7 @@ const PROGRESS_MIN: usize = 4 * 1024;
 pub(super) struct WriteProgress {
     /// Response chunks not yet written.
     pending: Cell<usize>,
-    /// Bytes written in this interval; saturated once nothing is pending.
+    /// Bytes written in this interval; saturated once a whole chunk is written, or nothing is pending.
     bytes: Cell<usize>,
 }
 
@@ -75,6 +75,8 @@ impl Buf for TrackedChunk {
         self.progress.bytes.set(self.progress.bytes.get().saturating_add(count));
         if had_some && self.bytes.is_empty() {
             self.progress.chunk_done();
+            // One paused stream must not end those that the client does read.
+            self.progress.bytes.set(usize::MAX);
         }
     }
 }
@@ -84,5 +86,27 @@ impl Drop for TrackedChunk {
         if !self.bytes.is_empty() {
             self.progress.chunk_done();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn active_stream_outweighs_paused_one() {
+        let progress = Rc::new(WriteProgress::default());
+        let _paused = progress.track("unread".into());
+        let max = Duration::from_secs(30);
+        let mut stalled = pin!(progress.stalled(max));
+        for _ in 0..10 {
+            assert!(timeout(max / 2, &mut stalled).await.is_err());
+            progress.track("read".into()).advance(4);
+        }
+        assert!(timeout(max * 3, &mut stalled).await.is_ok());
     }
 }

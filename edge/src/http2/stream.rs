@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
-use http::header::{CONTENT_LENGTH, DATE};
-use http::{HeaderValue, Request, Response};
+use http::header::{CONTENT_LENGTH, DATE, EXPECT};
+use http::{HeaderValue, Request, Response, StatusCode};
 use http_body::{Body as _, Frame};
 use http_body_util::BodyExt as _;
 use tokio::time::timeout;
@@ -27,11 +27,13 @@ use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
 use crate::framing::{Http2Body, LINGER_BYTES, OpenBodies, poll_window};
+use crate::grpc::is_grpc;
 use crate::header_value::value;
 use crate::response::ResponseBody;
 
-/// How long the unused rest of a request's body is discarded.
-const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the unused rest of a request's body is discarded, and how long it may pause.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
+const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Bytes of a request's interim responses, after which further ones are dropped. No window bounds
 /// them.
@@ -45,6 +47,8 @@ pub(super) struct Streams<D> {
     pub(super) tasks: TaskTracker,
     pub(super) bodies: Rc<OpenBodies>,
     pub(super) progress: Rc<WriteProgress>,
+    /// The progress of responses that may pause for any time.
+    pub(super) unwatched: Rc<WriteProgress>,
     /// The latest second of a response, and its `Date`.
     pub(super) date: RefCell<Option<(u64, HeaderValue)>>,
 }
@@ -66,6 +70,8 @@ impl<D: Decide> Streams<D> {
         let (head, body) = request.into_parts();
         let rest = (!body.is_end_stream()).then(|| self.bodies.open(body, &head.headers));
         let body = rest.clone().map_or(ClientBody::Empty, ClientBody::Http2);
+        let is_waiting = |it: &HeaderValue| it.as_bytes().eq_ignore_ascii_case(b"100-continue");
+        let expects_continue = rest.is_some() && head.headers.get(EXPECT).is_some_and(is_waiting);
         let in_use = self.conn.client.handle.start_request();
         let watch = self.conn.watches.acquire(&self.edge.watches, &self.conn.client.handle);
         let this = Rc::clone(self);
@@ -77,12 +83,17 @@ impl<D: Decide> Streams<D> {
             );
         let this = Rc::clone(self);
         let task = self.tasks.spawn_local(async move {
-            let Some(response) = this.await_head(handling.as_mut(), &mut respond).await else {
+            let withheld = rest.as_ref().filter(|_| expects_continue);
+            let Some(response) = this.await_head(handling.as_mut(), withheld, &mut respond).await
+            else {
                 return;
             };
             drop(handling);
+            // A gRPC client slows its server down by not reading.
+            let progress =
+                if is_grpc(response.headers()) { &this.unwatched } else { &this.progress };
             if let Some(mut writer) = this.send_head(response, &mut respond) {
-                poll_fn(|cx| writer.poll_write(cx, &this.progress)).await;
+                poll_fn(|cx| writer.poll_write(cx, progress)).await;
             }
             drop(in_use);
             if let Some(rest) = rest.filter(|rest| !rest.is_end_stream()) {
@@ -92,16 +103,23 @@ impl<D: Decide> Streams<D> {
         self.conn.watches.move_latest_to(task.abort_handle());
     }
 
-    /// Sends the interim responses, and returns the final one; `None` if the client has left.
+    /// Sends the interim responses, and returns the final one; `None` if the client has left. The
+    /// client sends a `withheld` body after `100 Continue`.
     async fn await_head(
         &self,
         mut handling: Pin<&mut impl Future<Output = Response<ResponseBody>>>,
+        mut withheld: Option<&Http2Body>,
         respond: &mut SendResponse<TrackedChunk>,
     ) -> Option<Response<ResponseBody>> {
         let mut interim_bytes = 0;
         poll_fn(|cx| {
             self.owner.set_current();
             let polled = handling.as_mut().poll(cx);
+            if withheld.take_if(|body| body.is_wanted()).is_some() {
+                let mut interim = Response::new(());
+                *interim.status_mut() = StatusCode::CONTINUE;
+                let _ = respond.send_informational(interim);
+            }
             for interim in self.conn.interim.take_http2() {
                 if interim_bytes <= INTERIM_BYTES_MAX {
                     for (name, value) in interim.headers() {
@@ -190,14 +208,14 @@ fn reset_reason(error: &(dyn Error + 'static)) -> Reason {
     reason.unwrap_or(Reason::INTERNAL_ERROR)
 }
 
-/// Reads on briefly once nobody else does: some clients lose the response if their stream is reset
+/// Reads on once nobody else does: some clients lose the response if their stream is reset
 /// while they send.
 async fn discard(mut body: Http2Body) {
     poll_fn(|cx| body.poll_unshared(cx)).await;
     let mut bytes = 0;
     let reading = async {
         while bytes < LINGER_BYTES
-            && let Some(Ok(frame)) = body.frame().await
+            && let Ok(Some(Ok(frame))) = timeout(DISCARD_PAUSE_MAX, body.frame()).await
         {
             bytes += frame.data_ref().map_or(0, Bytes::len);
         }

@@ -117,3 +117,11 @@ fn upstream_connections_are_pooled_and_replaced() {
         );
     }
 }
+
+/// An S3 client may have signed it.
+#[test]
+fn explicit_zero_length_is_kept() {
+    let fixture = Fixture::new();
+    fixture.get("/", "content-length: 0\r\n");
+    assert!(fixture.upstream.received()[0].contains("content-length: 0\r\n"));
+}

@@ -170,9 +170,11 @@ impl RequestHead {
         request
     }
 
-    /// Whether servers want a length even if there is no body (RFC 9110 §8.6).
+    /// Whether servers want a length even if there is no body (RFC 9110 §8.6). A client that sent
+    /// one may have signed it.
     fn expects_body(&self) -> bool {
         matches!(self.method, Method::POST | Method::PUT | Method::PATCH)
+            || self.headers.get(CONTENT_LENGTH).is_some_and(|length| length == "0")
     }
 
     /// Whether a server may get it twice (RFC 9110 §9.2.2).

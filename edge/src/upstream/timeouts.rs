@@ -124,8 +124,10 @@ impl Deadlines {
             if self.deadline.is_some_and(|end| end <= now) {
                 return Err(UpstreamError::Deadline);
             }
+            // Flow control lets a server pause one stream, and pings show that it is alive.
+            let may_pause = is_http2 && self.is_unbounded();
             // An idle client is handled by its own connection's timeout.
-            if upload.received() == received && upload.idle_time(now).is_none() {
+            if !may_pause && upload.received() == received && upload.idle_time(now).is_none() {
                 return Err(UpstreamError::Timeout);
             }
         }

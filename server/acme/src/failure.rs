@@ -35,7 +35,7 @@ pub(crate) struct Failure {
 pub(crate) enum FailureKind {
     /// The order continues, so that no second certificate is issued for it.
     Transient,
-    /// A rate limit that names no host has stopped the order.
+    /// A rate limit or an internal error that names no host has stopped the order.
     Limited,
     /// The CA has refused the order, although it would accept these hosts.
     Refused(Vec<String>),
@@ -96,7 +96,12 @@ impl Failure {
 pub(crate) fn classify(problem: &Problem, hosts: &[String]) -> FailureKind {
     let is_limit = error_type(problem) == "rateLimited";
     if !is_limit && !is_final(problem) {
-        return FailureKind::Transient;
+        // Unlike an outage's 502 or 503, an internal error can come from one host's records.
+        return if problem.status == Some(500) {
+            FailureKind::Limited
+        } else {
+            FailureKind::Transient
+        };
     }
     if problem.status == Some(404) || NOT_ABOUT_HOSTS.contains(&error_type(problem)) {
         return FailureKind::Refused(Vec::new());

@@ -19,7 +19,7 @@ const FREQUENT_REFUSALS: u32 = 54;
 /// which Let's Encrypt allows 300 orders.
 const SEARCH_ORDERS_MAX: u32 = 16;
 
-/// Failures after which a rate limit that names no host may still be about one.
+/// Failures after which a rate limit or an internal error that names no host may still be about one.
 const LIMITED_MAX: u32 = 8;
 
 /// Earlier certificates that are kept. The whole state must fit into one write.

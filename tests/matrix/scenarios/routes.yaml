@@ -9,7 +9,10 @@ config:
     admins: {auth: users, allow: "'admin' in identity.roles", limits: [guarded]}
     writers: {auth: users, scopes: [write], limits: [guarded]}
     shared: {auth: keys, cors: {origins: ["https://app.test"]}}
-    objects: {match: {path: /objects/*}, allow_path_forms: [encoded_slash, semicolon]}
+    objects:
+      match: {path: /objects/*}
+      allow_path_forms: [encoded_slash, semicolon]
+      allow: "!request.path.startsWith('/objects/own/')"
     locked-objects: {match: {path: /objects/locked/*}, auth: keys}
     small: {upstream: {service: origin, max_body_size: 1KiB}}
     composed: {compose: {requests: [{name: one, service: origin, path: /}]}}
@@ -26,6 +29,7 @@ steps:
   - {request: /open, headers: {x_y: z}, expect: {status: 200}}
   - {request: /open, headers: {x_real_ip: z}, needs: edge_replies, expect: {status: 400, reason: underscore}}
   - {request: "/objects/a%2Fb;c", expect: {status: 200}}
+  - {request: /objects/own%2Fa, expect: {status: 403, reason: policy}}
   - {request: /objects/a%252F, expect: {status: 400, reason: encoded_twice}}
   - {request: /objects/locked%2Fa, expect: {status: 400, reason: other_route}}
   - request: /small

@@ -29,7 +29,15 @@ upstreams:
 "#,
         api.address()
     );
-    let node = Tollgate::builder().edge("").sections(&sections).start().await?;
+    let proxies = "forward_auth: {proxies: [127.0.0.1]}";
+    let node = Tollgate::builder().http(proxies).edge("").sections(&sections).start().await?;
+    for (name, status) in [("x_debug", 400), ("x_beta", 400), ("x_trial", 400), ("x_other", 200)] {
+        let line =
+            [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", "/")];
+        let headers = [&line[..], &[(name, "sent")]].concat();
+        let response = http::get(node.http_addr(), "/auth/forward", &headers).await?;
+        ensure!(response.status == status, "{name}: {response:?}");
+    }
     let dir = config_dir_with(node.decide_addr(), &sections)?;
     let standalone = StandaloneEdge::start(&dir, &[]).await?;
     for edge in [node.edge_addr()?, standalone.address] {

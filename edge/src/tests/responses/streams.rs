@@ -103,3 +103,17 @@ fn refused_upload_is_not_reset() {
         });
     }
 }
+
+#[test]
+fn only_allowed_upload_gets_continue() {
+    let edge = TestEdge::new(echo_service());
+    run(async {
+        let mut sender = edge.connect_http2().await;
+        for (url, expected) in [("http://a/", Some(100)), ("http://a/denied", None)] {
+            let request = Request::put(url).header("expect", "100-continue").body(()).unwrap();
+            let (mut response, _upload) = sender.send_request(request, false).unwrap();
+            let interim = poll_fn(|cx| response.poll_informational(cx)).await;
+            assert_eq!(interim.map(|it| it.unwrap().status().as_u16()), expected);
+        }
+    });
+}

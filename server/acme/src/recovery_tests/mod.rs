@@ -36,6 +36,8 @@ new-order     429 rateLimited        0     paused for x.bad.test and possibly ot
 new-order     429 rateLimited        720   too many failed authorizations (5) for "x.bad.test"
 new-order     429 rateLimited        86400 too many certificates (50) for "bad.test"
 new-order     429 rateLimited        60    too many failed authorizations
+new-order     500 serverInternal     60    error
+finalize      500 serverInternal     60    error
 offer         200 none               0     only DNS-01
 challenge     400 malformed          0     this challenge type is disabled
 validation    400 dns                0     NXDOMAIN

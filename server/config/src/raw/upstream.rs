@@ -87,7 +87,8 @@ pub(crate) struct RawUpstream {
     /// applies, from the start of the call.
     ///
     /// Fixed timeouts apply to an endpoint that stops reading (30s) or, over HTTP/1.1, stops
-    /// sending (11m; 1h on a WebSocket). A route with `timeout: off` has no 11m limit.
+    /// sending (11m; 1h on a WebSocket). A route with `timeout: off` has no 11m limit, and its
+    /// HTTP/2 endpoints may pause an upload for any time.
     pub(crate) timeout: HumanDuration,
     /// Timeout like `timeout`, but for each attempt. 0s disables it. Default: 0s. Range: 0s to 10m.
     ///

@@ -201,7 +201,7 @@ fn only_default_size_applies_to_messages() {
             "upstreams: {{grpc: {{endpoints: ['a:1'], protocol: http2}}, web: {{endpoints: ['a:2']}}}}
 routes: [{{id: a, auth: none, upstream: {{{keys}}}}}]"
         );
-        let table = parse_in(&text, Path::new("")).unwrap().authorization.table;
+        let table = &parse_in(&text, Path::new("")).unwrap().authorization.table;
         let found = table.routes.iter().flat_map(|(_, route)| route.action.forwards()).next();
         let found = found.map(|forward| (forward.body_bytes_max, forward.is_bound_per_message));
         assert_eq!(found, Some((bytes, is_per_message)), "{keys}");
