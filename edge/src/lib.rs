@@ -91,7 +91,7 @@ pub use self::cors::Cors;
 pub use self::decide::{AdmissionState, Allowed, BodyValues, Decide, DecisionRequest, EdgeVerdict};
 pub use self::denial_formats::{DenialFormats, DeniedRequest, FormattedDenial};
 pub use self::exchange::Edge;
-pub use self::framing::{ReadTimeouts, RefusedHead};
+pub use self::framing::{Http2Body, MergingStream, OpenBodies, ReadTimeouts, RefusedHead};
 pub use self::headers::edits::HeaderEdits;
 pub use self::headers::forwarded::parse_address;
 pub use self::headers::protected::ProtectedHeaders;

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::rc::{Rc, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Buf, Bytes};
@@ -11,13 +11,14 @@ use h2::{RecvStream, SendStream};
 use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame, SizeHint};
+use parking_lot::Mutex;
 
 /// Bytes of merged data that a reader gets at once.
 const CHUNK_BYTES: usize = 16 * 1024;
 
 /// A body whose window opens as it is read. Clones share their position.
 #[derive(Clone, Debug)]
-pub(crate) struct Http2Body(Rc<RefCell<State>>);
+pub struct Http2Body(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
@@ -33,27 +34,27 @@ struct State {
 
 /// The bodies of one connection.
 #[derive(Debug, Default)]
-pub(crate) struct OpenBodies(RefCell<Vec<Weak<RefCell<State>>>>);
+pub struct OpenBodies(RefCell<Vec<Weak<Mutex<State>>>>);
 
 impl OpenBodies {
     /// The body of the message with these headers.
-    pub(crate) fn open(&self, stream: RecvStream, headers: &HeaderMap) -> Http2Body {
+    pub fn open(&self, stream: RecvStream, headers: &HeaderMap) -> Http2Body {
         let remaining = headers.get(CONTENT_LENGTH).and_then(|it| it.to_str().ok()?.parse().ok());
         let state =
             State { stream, merged: VecDeque::new(), remaining, is_wanted: false, heir: None };
-        let state = Rc::new(RefCell::new(state));
+        let state = Arc::new(Mutex::new(state));
         let mut all = self.0.borrow_mut();
         if all.len() == all.capacity() {
             all.retain(|body| body.strong_count() > 0);
         }
-        all.push(Rc::downgrade(&state));
+        all.push(Arc::downgrade(&state));
         Http2Body(state)
     }
 
     /// Takes the waiting frames out of `h2`, without opening any window.
     pub(super) fn merge_frames(&self) {
         for body in self.0.borrow().iter().filter_map(Weak::upgrade) {
-            body.borrow_mut().merge_frames();
+            body.lock().merge_frames();
         }
     }
 }
@@ -78,22 +79,23 @@ impl State {
 impl Http2Body {
     /// Whether anybody has begun to read the body.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.0.borrow().is_wanted
+        self.0.lock().is_wanted
     }
 
     /// Polls until no other clone can read the body.
     pub(crate) fn poll_unshared(&self, cx: &Context<'_>) -> Poll<()> {
-        if Rc::strong_count(&self.0) == 1 {
+        if Arc::strong_count(&self.0) == 1 {
             return Poll::Ready(());
         }
-        self.0.borrow_mut().heir = Some(cx.waker().clone());
+        self.0.lock().heir = Some(cx.waker().clone());
         Poll::Pending
     }
 }
 
 impl Drop for Http2Body {
     fn drop(&mut self) {
-        if let Some(heir) = self.0.borrow_mut().heir.take() {
+        let heir = self.0.lock().heir.take();
+        if let Some(heir) = heir {
             heir.wake();
         }
     }
@@ -107,7 +109,7 @@ impl Body for Http2Body {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        let State { stream, merged, remaining, is_wanted, .. } = &mut *self.0.borrow_mut();
+        let State { stream, merged, remaining, is_wanted, .. } = &mut *self.0.lock();
         *is_wanted = true;
         let data = match merged.pop_front() {
             Some(data) => Some(Bytes::from(data)),
@@ -122,12 +124,12 @@ impl Body for Http2Body {
     }
 
     fn is_end_stream(&self) -> bool {
-        let state = self.0.borrow();
+        let state = self.0.lock();
         state.merged.is_empty() && state.stream.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.0.borrow().remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.0.lock().remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }
 

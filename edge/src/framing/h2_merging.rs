@@ -24,7 +24,8 @@ const SMALL_BYTES: usize = 512;
 const SMALL_FRAMES_MAX: usize = 1_024;
 
 /// A stream that counts the small DATA frames that are read from it.
-pub(crate) struct MergingStream<S> {
+#[derive(Debug)]
+pub struct MergingStream<S> {
     stream: S,
     bodies: Rc<OpenBodies>,
     cursor: FrameCursor,
@@ -33,7 +34,8 @@ pub(crate) struct MergingStream<S> {
 }
 
 impl<S> MergingStream<S> {
-    pub(crate) fn from_client(stream: S, bodies: Rc<OpenBodies>) -> Self {
+    /// Wraps a connection whose preface is still unread.
+    pub fn from_client(stream: S, bodies: Rc<OpenBodies>) -> Self {
         Self { cursor: FrameCursor::before_preface(), ..Self::from_server(stream, bodies) }
     }
 

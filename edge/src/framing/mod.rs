@@ -30,8 +30,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tollgate_core::error_code::ErrorCode;
 
 use self::chunked::ChunkedParser;
-pub(crate) use self::h2_body::{Http2Body, OpenBodies, poll_window};
-pub(crate) use self::h2_merging::{DATA_FRAME_BUDGET, MergingStream};
+pub(crate) use self::h2_body::poll_window;
+pub use self::h2_body::{Http2Body, OpenBodies};
+pub(crate) use self::h2_merging::DATA_FRAME_BUDGET;
+pub use self::h2_merging::MergingStream;
 pub(crate) use self::h2_refusals::{Inbound, RefusalStream};
 use self::head::{Framing, HeadError};
 pub(crate) use self::head::{HEADERS_MAX, find_end};

@@ -16,6 +16,7 @@ use h2::RecvStream;
 use h2::server::SendResponse;
 use http::request::Parts;
 use http::{Request, Response};
+use tollgate_edge::OpenBodies;
 use tollgate_listen::budget::MeteredBody;
 use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_registry::access::Gate;
@@ -52,6 +53,7 @@ struct Handlers {
     router: Router,
     unary: UnaryServices,
     executor: CallExecutor,
+    bodies: Rc<OpenBodies>,
     /// The address of a connection without other credentials.
     origin: Option<Origin>,
     /// Absent if anonymous callers are served.
@@ -73,8 +75,12 @@ impl Calls {
         gate: Option<Arc<Gate>>,
     ) -> Self {
         let unary = router.unary_services();
-        let handlers = Handlers { router, unary, executor, origin, gate };
+        let handlers = Handlers { router, unary, executor, bodies: Rc::default(), origin, gate };
         Self { handlers: Rc::new(handlers), unary: FuturesUnordered::new() }
+    }
+
+    pub(super) fn bodies(&self) -> Rc<OpenBodies> {
+        Rc::clone(&self.handlers.bodies)
     }
 
     /// Starts a call; a unary one runs in the next [`Self::poll`].
@@ -170,6 +176,7 @@ impl Handlers {
             head.extensions.insert(origin);
         }
         let budget = self.executor.budget();
+        let body = body.into_streamed(&self.bodies, &head.headers);
         let body = match timeout {
             CallTimeout::Idle(_) => MeteredBody::grpc_stream(body, budget),
             CallTimeout::Fixed | CallTimeout::Never => MeteredBody::grpc(body, budget),

@@ -13,11 +13,13 @@ use tollgate_listen::budget::MemoryBudget;
 use tollgate_proto::authorization::CheckResponse;
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
+use tollgate_proto::v1::CheckStreamRequest;
 use tonic::Code;
 
 use super::*;
 use crate::decide::testing::FakeLedger;
 use crate::grpc::Http2Bounds;
+use crate::grpc::executor::CHECK_STREAM;
 use crate::grpc::fixture::{self, Client, Reply, head, run};
 use crate::grpc::unary::{CHECK, SHOULD_RATE_LIMIT};
 use crate::snapshot::ActiveConfig;
@@ -121,6 +123,19 @@ fn tiny_window_gets_the_whole_response() {
         let reply = client.call(head(SHOULD_RATE_LIMIT), &request()).await;
         assert_eq!(reply.code(), Code::Ok);
         assert!(crate::grpc::frame::single_message(&reply.body).is_some());
+    });
+}
+
+#[test]
+fn many_small_messages_are_all_answered() {
+    run(async {
+        let budget = MemoryBudget::new(64 << 20);
+        let client = client(Duration::ZERO, Http2Bounds::default(), budget, 4_096).await;
+        let message = fixture::frame(&CheckStreamRequest { id: 1, check: None }.encode_to_vec());
+        let messages = vec![message; 50_000];
+        let one = client.call(head(CHECK_STREAM), &messages[..1]).await;
+        let all = client.call(head(CHECK_STREAM), &messages).await;
+        assert_eq!((all.code(), all.body.len()), (Code::Ok, one.body.len() * messages.len()));
     });
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::Reason;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tollgate_edge::MergingStream;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
 use tollgate_listen::tls::TlsAcceptor;
@@ -31,6 +32,9 @@ use crate::origin::Origin;
 
 /// The flow-control window of a connection and of each stream, as in hyper.
 const WINDOW_BYTES: u32 = 1 << 20;
+
+/// The memory of `h2` for the small frames that arrive between two merges.
+const SMALL_FRAME_BYTES: usize = 4 << 20;
 
 /// Bytes that a stream may have waiting for the socket, as in hyper.
 const SEND_BUFFER_BYTES: usize = 400 << 10;
@@ -143,7 +147,7 @@ async fn serve(
     mut calls: Calls,
     is_closing: &Cell<bool>,
 ) -> io::Result<()> {
-    let io = Cork::new(io);
+    let io = Cork::new(MergingStream::from_client(io, calls.bodies()));
     let handshake = bounds.builder().handshake::<_, Bytes>(&io);
     let mut connection = handshake.await.map_err(io::Error::other)?;
     let pings = connection.ping_pong().ok_or(io::ErrorKind::Unsupported)?;
@@ -186,6 +190,7 @@ impl Http2Bounds {
         builder
             .initial_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES)
+            .data_frame_budget(SMALL_FRAME_BYTES)
             .max_send_buffer_size(SEND_BUFFER_BYTES)
             .max_concurrent_streams(self.streams_max)
             .max_header_list_size(self.header_bytes_max)

@@ -5,15 +5,19 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use h2::{Reason, RecvStream};
+use http::HeaderMap;
 use http_body::{Body, Frame};
+use tollgate_edge::{Http2Body, OpenBodies};
 use tonic::Status;
 
-/// A request body. It returns flow-control capacity as it is read.
+/// Data that [`RecvBody::peek_complete`] has read, in order.
+type Peeked = [Option<Result<Bytes, h2::Error>>; 2];
+
+/// The body of a call that has just arrived.
 #[derive(Debug)]
 pub(super) struct RecvBody {
     stream: RecvStream,
-    /// Data that [`Self::peek_complete`] has read, in order.
-    peeked: [Option<Result<Bytes, h2::Error>>; 2],
+    peeked: Peeked,
 }
 
 impl RecvBody {
@@ -44,6 +48,11 @@ impl RecvBody {
         }
     }
 
+    /// The body for `tonic`. Its connection merges the small frames that wait.
+    pub(super) fn into_streamed(self, bodies: &OpenBodies, headers: &HeaderMap) -> StreamedBody {
+        StreamedBody { peeked: self.peeked, rest: bodies.open(self.stream, headers) }
+    }
+
     fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, h2::Error>>> {
         let data = ready!(self.stream.poll_data(cx));
         if let Some(Ok(data)) = &data {
@@ -54,7 +63,14 @@ impl RecvBody {
     }
 }
 
-impl Body for RecvBody {
+/// A request body that returns flow-control capacity as it is read.
+#[derive(Debug)]
+pub(super) struct StreamedBody {
+    peeked: Peeked,
+    rest: Http2Body,
+}
+
+impl Body for StreamedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -63,15 +79,9 @@ impl Body for RecvBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = self.get_mut();
-        let data = match this.peeked.iter_mut().find_map(Option::take) {
-            None => ready!(this.poll_data(cx)),
-            peeked => peeked,
-        };
-        let frame = match data {
+        let frame = match this.peeked.iter_mut().find_map(Option::take) {
             Some(data) => Some(data.map(Frame::data)),
-            None => ready!(this.stream.poll_trailers(cx))
-                .transpose()
-                .map(|trailers| trailers.map(Frame::trailers)),
+            None => ready!(Pin::new(&mut this.rest).poll_frame(cx)),
         };
         Poll::Ready(match frame {
             // RFC 9113 §8.1: the peer needs no more of this stream, which is no failure.
@@ -81,6 +91,6 @@ impl Body for RecvBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.peeked.iter().all(Option::is_none) && self.stream.is_end_stream()
+        self.peeked.iter().all(Option::is_none) && self.rest.is_end_stream()
     }
 }
