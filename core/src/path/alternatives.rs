@@ -12,17 +12,19 @@ impl NormalizedPath<'_> {
     pub fn alternatives(&self) -> Result<Vec<String>, PathError> {
         let Some(tolerated) = self.tolerated else { return Ok(Vec::new()) };
         let mut paths = vec![self.path.clone().into_owned()];
-        if is_encoded_twice(&self.path) {
-            let once = PathOptions {
-                double_encoding: false,
+        // The path, and then its two decodings: a name may hold a URL that is itself encoded twice.
+        for at in 0..3 {
+            let Some(path) = paths.get(at).filter(|path| is_encoded_twice(path)) else { continue };
+            let inner = PathOptions {
+                double_encoding: at == 0,
                 semicolon: tolerated.semicolon,
                 control_characters: tolerated.control_characters,
                 ..PathOptions::ALL
             };
-            let decoded = normalize_without_dots(&decode_again(&self.path), once)?;
+            let decoded = normalize_without_dots(&decode_again(path), inner)?;
             // For some, a slash that was encoded twice ends a segment now.
             let split = decoded.replace("%2F", "/").replace("%5C", "/");
-            paths.extend([normalize_without_dots(&split, once)?, decoded]);
+            paths.extend([normalize_without_dots(&split, inner)?, decoded]);
         }
         for at in 0..paths.len() {
             if has_controls(&paths[at]) {

@@ -152,7 +152,9 @@ fn tolerated_path_lists_its_alternatives() {
         ("/a/%252e%252E/b", Err(PathError::OtherRoute)),
         ("/a%252F..%255Cb", Err(PathError::OtherRoute)),
         ("/a%2500", Err(PathError::Control)),
-        ("/a%25252F", Err(PathError::EncodedTwice)),
+        ("/a%25252F", Ok(&["/a%252F", "/a%252F", "/a/", "/a%2F", "/a/", "/a%2F"])),
+        ("/a/%25252e./b", Err(PathError::OtherRoute)),
+        ("/a%2525252F", Err(PathError::EncodedTwice)),
     ] {
         let normalized = normalize(target, PathOptions::ALL).unwrap();
         let found = normalized.alternatives();

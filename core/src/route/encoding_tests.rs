@@ -149,7 +149,8 @@ proptest! {
         let Ok(Some((route, _))) = table.find_unambiguous(&request, &alternatives) else { return Ok(()) };
         let once = String::from_utf8(decoded(&target)).unwrap();
         let twice = String::from_utf8(decoded(&once)).unwrap().replace('\\', "/");
-        for text in [once, twice] {
+        let thrice = String::from_utf8(decoded(&twice)).unwrap();
+        for text in [once, twice, thrice] {
             let segments: Vec<_> = text.split('/').filter(|segment| !segment.is_empty()).collect();
             prop_assert!(!segments.contains(&".."), "{}", target);
             let expected = table.iter().find(|(_, rule)| matches(rule, &segments));

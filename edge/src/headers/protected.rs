@@ -3,7 +3,8 @@
 //! CGI and its heirs read `x_real_ip` and `x.real.ip` as `x-real-ip`. All other names pass as they
 //! are: S3 signs them, and gRPC metadata often has `_`.
 
-use foldhash::HashSet;
+use std::collections::BTreeSet;
+
 use http::HeaderMap;
 
 use super::{cdn_loop, forwarded, hop_by_hop, remove_if};
@@ -39,15 +40,15 @@ const BUILT_IN: [&str; 21] = [
 #[derive(Clone, Debug, Default)]
 pub struct ProtectedHeaders {
     /// The names that clients may send, as the file spells them.
-    exact: HashSet<String>,
+    exact: BTreeSet<String>,
     /// The same names, folded.
-    names: HashSet<String>,
+    names: BTreeSet<String>,
     /// The names that clients may not send, folded.
-    reserved: HashSet<String>,
+    reserved: BTreeSet<String>,
     /// The beginnings of further such names, folded.
-    prefixes: HashSet<String>,
+    prefixes: BTreeSet<String>,
     /// The folded names that rules know only in another spelling.
-    unjudged: HashSet<String>,
+    unjudged: BTreeSet<String>,
 }
 
 impl ProtectedHeaders {

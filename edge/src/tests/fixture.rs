@@ -281,6 +281,7 @@ fn route_table(routes: Vec<(Match, Route)>, proxies: &[&str]) -> RouteTable {
     let proxies = TrustedProxies { trusted, ..TrustedProxies::default() };
     let mut protected_headers = ProtectedHeaders::default();
     protected_headers.add_reserved("x-user-id");
+    protected_headers.add_reserved("x-secret");
     RouteTable {
         routes: Routes::new(routes).unwrap(),
         proxies,

@@ -187,7 +187,7 @@ pub(crate) enum RawPathTolerance {
     /// Allows `;` as an ordinary character, for matrix parameters.
     Semicolon,
     /// Allows double encoding such as `%252F`, as Jenkins needs. The request is rejected if a
-    /// second decoding yields `..` or another route.
+    /// second or third decoding yields `..` or another route.
     DoubleEncoding,
     /// Keeps `//`, as S3 needs. The request is rejected if merging the slashes yields another
     /// route.
