@@ -78,7 +78,7 @@ fn explain(error: &CertificateError) -> (String, &'static str) {
         ),
         E::NotValidForNameContext { expected, presented } => (
             format!("it is not valid for {}, only for {}", expected.to_str(), names(presented)),
-            "connect by one of its names, or set `server_name`",
+            "connect by one of its names, or set an upstream's `server_name`",
         ),
         E::InvalidPurpose | E::InvalidPurposeContext { .. } => {
             ("its extended key usage forbids this use".into(), "issue one with `serverAuth`")

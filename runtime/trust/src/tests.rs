@@ -67,6 +67,18 @@ fn other_certificates_need_their_ca() {
 }
 
 #[test]
+fn only_a_ca_vouches_for_others() {
+    for is_ca in [IsCa::ExplicitNoCa, IsCa::NoCa] {
+        let mut params = params();
+        params.is_ca = is_ca;
+        let listed = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let forged = CertificateParams::new(["b".to_owned()]).unwrap();
+        let forged = forged.signed_by(&KeyPair::generate().unwrap(), &listed).unwrap();
+        assert!(verify(&listed.pem(), &forged, "b").contains("no trusted CA"));
+    }
+}
+
+#[test]
 fn variables_skip_what_is_unusable() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();

@@ -10,10 +10,11 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Trusted certificates. Each vouches for those that it has signed, and for itself.
+/// Trusted certificates. Each vouches for itself, and a CA also for those that it has signed.
 #[derive(Debug)]
 pub struct Trust {
     roots: RootCertStore,
+    issuers: RootCertStore,
     listed: Vec<CertificateDer<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -35,12 +36,14 @@ impl Trust {
         listed.dedup();
         let mut roots = RootCertStore::empty();
         listed.retain(|certificate| roots.add(certificate.clone()).is_ok());
+        let mut issuers = RootCertStore::empty();
+        issuers.add_parsable_certificates(listed.iter().filter(|it| !is_end_entity(it)).cloned());
         // A program that uses the client crate may have installed another provider.
         let algorithms = match CryptoProvider::get_default() {
             Some(provider) => provider.signature_verification_algorithms,
             None => aws_lc_rs::default_provider().signature_verification_algorithms,
         };
-        Self { roots, listed, algorithms }
+        Self { roots, issuers, listed, algorithms }
     }
 
     /// Trusts the certificates in `text`.
@@ -51,7 +54,13 @@ impl Trust {
         CertificateDer::pem_slice_iter(text).collect::<Result<_, _>>().map(Self::new)
     }
 
-    /// The trusted certificates as CAs.
+    /// The trusted certificates that may sign others.
+    #[must_use]
+    pub const fn issuers(&self) -> &RootCertStore {
+        &self.issuers
+    }
+
+    /// All trusted certificates.
     #[must_use]
     pub const fn roots(&self) -> &RootCertStore {
         &self.roots
@@ -91,6 +100,16 @@ impl Trust {
     }
 }
 
+/// Whether a certificate is not a CA's. Old and hand-made CAs have no extensions at all.
+fn is_end_entity(certificate: &CertificateDer<'_>) -> bool {
+    let Ok((_, parsed)) = x509_parser::parse_x509_certificate(certificate) else { return false };
+    match (parsed.basic_constraints(), parsed.key_usage()) {
+        (Ok(Some(constraints)), _) => !constraints.value.ca,
+        (_, Ok(Some(usage))) => !usage.value.key_cert_sign(),
+        _ => matches!(parsed.subject_alternative_name(), Ok(Some(_))),
+    }
+}
+
 impl ServerCertVerifier for Trust {
     fn verify_server_cert(
         &self,
@@ -104,7 +123,7 @@ impl ServerCertVerifier for Trust {
         if !self.accepts_directly(end_entity, PeerRole::Server, now)? {
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,
-                &self.roots,
+                &self.issuers,
                 intermediates,
                 now,
                 self.algorithms.all,

@@ -148,8 +148,12 @@ impl ClientCertPolicy {
         revoked: Option<Arc<RevokedCerts>>,
     ) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
         let trust = pem::trust(&self.ca)?;
-        let roots = Arc::new(trust.roots().clone());
-        let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider());
+        // rustls needs a root. Without a CA, it is never asked to verify a chain.
+        let roots = if trust.issuers().is_empty() { trust.roots() } else { trust.issuers() };
+        let (roots, subjects) = (Arc::new(roots.clone()), trust.roots().subjects());
+        let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider())
+            .clear_root_hint_subjects()
+            .add_root_hint_subjects(subjects);
         let builder = match self.auth {
             ClientAuth::Request => builder.allow_unauthenticated(),
             ClientAuth::Require => builder,
@@ -200,6 +204,9 @@ impl ClientCertVerifier for PolicyVerifier {
     ) -> Result<ClientCertVerified, Error> {
         // The members of a cluster may share one self-signed certificate.
         if !self.trust.accepts_directly(end_entity, PeerRole::Client, now)? {
+            if self.trust.issuers().is_empty() {
+                return Err(CertificateError::UnknownIssuer.into());
+            }
             self.inner.verify_client_cert(end_entity, intermediates, now)?;
         }
         if let Some(revoked) = &self.revoked
