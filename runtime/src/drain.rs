@@ -128,6 +128,7 @@ impl Future for Started {
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
+    ignores_terminate: bool,
 }
 
 /// The signal that requested shutdown.
@@ -146,14 +147,23 @@ impl Signals {
     /// If the process cannot install a handler.
     pub fn listen() -> std::io::Result<Self> {
         let interrupt = signal(SignalKind::interrupt())?;
-        Ok(Self { interrupt, terminate: signal(SignalKind::terminate())? })
+        Ok(Self {
+            interrupt,
+            terminate: signal(SignalKind::terminate())?,
+            ignores_terminate: false,
+        })
+    }
+
+    /// Leaves only SIGINT.
+    pub const fn ignore_terminate(&mut self) {
+        self.ignores_terminate = true;
     }
 
     /// The next one.
     pub async fn next(&mut self) -> ShutdownSignal {
         tokio::select! {
             _ = self.interrupt.recv() => ShutdownSignal::Interrupt,
-            _ = self.terminate.recv() => ShutdownSignal::Terminate,
+            _ = self.terminate.recv(), if !self.ignores_terminate => ShutdownSignal::Terminate,
         }
     }
 }

@@ -35,6 +35,7 @@ impl EarlyExit {
             let _entered = runtime.enter();
             // The handler stays installed, and the node rereads its files once it serves.
             drop(signal(SignalKind::hangup())?);
+            drop(signal(SignalKind::user_defined2())?);
             Signals::listen()?
         };
         let (until, over) = oneshot::channel::<()>();

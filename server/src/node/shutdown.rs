@@ -20,6 +20,7 @@ use tollgate_service::grpc::Health;
 
 use super::acceptors::Acceptors;
 use super::hot_restart::HotRestart;
+use super::successor;
 use crate::events::{self, log};
 
 /// The exit status of a process that a second signal ended.
@@ -56,7 +57,7 @@ impl Shutdown {
         let handed_over = async {
             match handover {
                 Some(handover) => handover.wait_for_successor(&self.admin_socket).await,
-                None => std::future::pending().await,
+                None => successor::refuse_requests().await,
             }
         };
         let received = tokio::select! {
@@ -68,6 +69,10 @@ impl Shutdown {
                     connections,
                     "a new edge has taken over; finishing the requests in flight before exiting"
                 );
+                // systemd repeats the signal to each process that remains in a stopping unit.
+                if systemd::is_supervised() {
+                    signals.ignore_terminate();
+                }
                 self.handed_over.start();
                 self.callers.start();
                 return Ok(());

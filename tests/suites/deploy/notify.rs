@@ -129,10 +129,27 @@ async fn edge_hands_its_unit_to_successor() -> anyhow::Result<()> {
     let message = manager.expect("MAINPID=").await?;
     let pid = message.lines().find_map(|line| line.strip_prefix("MAINPID=")?.parse().ok());
     let successor = Successor(pid.and_then(Pid::from_raw).context(message)?);
+    // systemd would kill the child of another process without a drain.
+    let status = fs::read_to_string(format!("/proc/{}/status", successor.0.as_raw_nonzero()))?;
+    ensure!(!status.contains(&format!("PPid:\t{}\n", edge.process.pid())), "{status}");
     edge.process.kill()?;
     ensure!(successor.0 != first);
     ensure!(http::get(edge.address, "/", &[]).await?.status == 200);
     Ok(())
+}
+
+#[tokio::test]
+async fn node_refuses_a_hot_restart() -> anyhow::Result<()> {
+    let mut node = Tollgate::builder().start().await?;
+    let pid = Pid::from_raw(node.process().pid().try_into()?).context("no process")?;
+    wait::until("the refusal", TIMEOUT, async || {
+        let sent = kill_process(pid, process::Signal::USR2);
+        match startup::events(node.process(), "hot_restart_failed").is_empty() {
+            true => Probe::NotYet(format!("{sent:?}")),
+            false => Probe::Ready(()),
+        }
+    })
+    .await
 }
 
 #[tokio::test]
