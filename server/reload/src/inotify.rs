@@ -2,7 +2,7 @@
 //!
 //! Writes are not watched through the directory: the kernel would report every line of a log there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 use std::mem::MaybeUninit;
@@ -38,12 +38,15 @@ struct Watches {
     fd: Arc<OwnedFd>,
     /// The paths that lead to each watched directory. A watched file has none.
     by_descriptor: BTreeMap<i32, Vec<PathBuf>>,
+    /// The files that were written, and not closed since.
+    unclosed: BTreeSet<i32>,
     filter: Filter,
 }
 
 impl Inotify {
-    /// Starts without watches. `on_change` runs on the reading thread.
-    pub(super) fn start(on_change: impl Fn() + Send + 'static) -> io::Result<Self> {
+    /// Starts without watches. `on_change` runs on the reading thread, and learns whether a writer
+    /// still has a file open.
+    pub(super) fn start(on_change: impl Fn(bool) + Send + 'static) -> io::Result<Self> {
         let fd = Arc::new(inotify::init(CreateFlags::CLOEXEC)?);
         let watches = Arc::new(Mutex::new(Watches::new(Arc::clone(&fd))));
         let shared = Arc::downgrade(&watches);
@@ -68,7 +71,12 @@ impl Inotify {
 
 impl Watches {
     fn new(fd: Arc<OwnedFd>) -> Self {
-        Self { fd, by_descriptor: BTreeMap::new(), filter: Box::new(|_| false) }
+        Self {
+            fd,
+            by_descriptor: BTreeMap::new(),
+            unclosed: BTreeSet::new(),
+            filter: Box::new(|_| false),
+        }
     }
 
     fn replace(&mut self, dirs: &[&Path], files: &[PathBuf], filter: Filter) -> Result<(), String> {
@@ -113,6 +121,11 @@ impl Watches {
     fn handle(&mut self, event: &inotify::Event<'_>) -> bool {
         // Without a name, it is about a watched file or directory itself, or events were lost.
         let Some(name) = event.file_name() else {
+            if event.events().contains(ReadFlags::MODIFY) {
+                self.unclosed.insert(event.wd());
+            } else {
+                self.unclosed.remove(&event.wd());
+            }
             return !event.events().contains(ReadFlags::IGNORED);
         };
         let dirs = self.by_descriptor.get(&event.wd()).into_iter().flatten();
@@ -131,14 +144,15 @@ impl Drop for Watches {
     }
 }
 
-fn read_events(fd: &OwnedFd, watches: &Weak<Mutex<Watches>>, on_change: impl Fn()) {
+fn read_events(fd: &OwnedFd, watches: &Weak<Mutex<Watches>>, on_change: impl Fn(bool)) {
     let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
     let mut reader = inotify::Reader::new(fd, &mut buffer);
     loop {
         match (reader.next(), watches.upgrade()) {
             (Ok(event), Some(watches)) => {
-                if watches.lock().handle(&event) {
-                    on_change();
+                let mut watches = watches.lock();
+                if watches.handle(&event) {
+                    on_change(!watches.unclosed.is_empty());
                 }
             }
             (Err(Errno::INTR), _) => {}
@@ -182,6 +196,17 @@ mod tests {
         assert!(events(&mut watches).is_empty());
         fs::write(&config, "in place").unwrap();
         assert!(events(&mut watches).contains(&true));
+    }
+
+    #[test]
+    fn written_file_is_unclosed_until_its_writer_ends() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = fs::File::create_new(dir.path().join("a.yaml")).unwrap();
+        let mut watches = watch(dir.path());
+        io::Write::write_all(&mut writer, b"half").unwrap();
+        assert_eq!((events(&mut watches), watches.unclosed.len()), (vec![true], 1));
+        drop(writer);
+        assert_eq!((events(&mut watches), watches.unclosed.len()), (vec![true], 0));
     }
 
     #[test]

@@ -185,6 +185,7 @@ impl ReloadLoop {
         schedule.request_reload();
         let gate = worker.reloader.gate.clone();
         loop {
+            let mut is_requested = false;
             let opened = OptionFuture::from(gate.as_deref().map(RouteGate::opened));
             tokio::select! {
                 // During a burst, check for the newest change only when the timer fires: events
@@ -192,6 +193,7 @@ impl ReloadLoop {
                 () = changes.notified(), if !schedule.is_debouncing() => {}
                 Some(()) = hangup.recv() => {
                     systemd::reloading();
+                    is_requested = true;
                     schedule.request_reload();
                 }
                 Some(()) = opened => schedule.request_reload(),
@@ -199,6 +201,10 @@ impl ReloadLoop {
             }
             schedule.record_change(changes.newest());
             let Some(due) = schedule.take(clock.monotonic()) else { continue };
+            if !is_requested && changes.is_unfinished(clock.monotonic()) {
+                schedule.record_change(clock.monotonic());
+                continue;
+            }
             let reloaded = tokio::task::spawn_blocking(move || {
                 let reloaded = worker.handle(due);
                 (worker, reloaded)

@@ -9,7 +9,8 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use tokio::sync::Notify;
 use tollgate_config::ratelimit;
@@ -21,10 +22,14 @@ use crate::inotify::Inotify;
 /// Most directories watched; files in further ones are only polled.
 const DIRS_MAX: usize = 1_000;
 
+/// The longest wait for a writer that pauses. Some never close their file.
+const WRITER_PAUSE_MAX: Duration = Duration::from_secs(10);
+
 /// Coalesces change events into one wakeup and the time of the newest.
 #[derive(Debug, Default)]
 pub(super) struct ChangeSignal {
     newest: AtomicU64,
+    is_unclosed: AtomicBool,
     wake: Notify,
 }
 
@@ -34,12 +39,18 @@ impl ChangeSignal {
         Monotonic::from_nanos(self.newest.load(Ordering::Acquire))
     }
 
+    /// Whether a file may be half written, and so lack a route's guards.
+    pub(super) fn is_unfinished(&self, now: Monotonic) -> bool {
+        self.is_unclosed.load(Ordering::Acquire) && now < self.newest().plus(WRITER_PAUSE_MAX)
+    }
+
     /// Waits for an unconsumed change.
     pub(super) async fn notified(&self) {
         self.wake.notified().await;
     }
 
-    fn notify(&self, now: Monotonic) {
+    fn notify(&self, now: Monotonic, is_unclosed: bool) {
+        self.is_unclosed.store(is_unclosed, Ordering::Release);
         self.newest.fetch_max(now.as_nanos(), Ordering::AcqRel);
         self.wake.notify_one();
     }
@@ -88,7 +99,7 @@ impl ConfigWatcher {
             Some(watcher) => watcher,
             none => {
                 let (changes, clock) = (Arc::clone(&self.changes), Arc::clone(&self.clock));
-                let started = Inotify::start(move || changes.notify(clock.monotonic()));
+                let started = Inotify::start(move |it| changes.notify(clock.monotonic(), it));
                 none.insert(started.map_err(|error| error.to_string())?)
             }
         };
