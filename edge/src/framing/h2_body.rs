@@ -1,6 +1,6 @@
 //! The body of an HTTP/2 request or response, whose waiting frames its connection can merge.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -34,7 +34,11 @@ struct State {
 
 /// The bodies of one connection.
 #[derive(Debug, Default)]
-pub struct OpenBodies(RefCell<Vec<Weak<Mutex<State>>>>);
+pub struct OpenBodies {
+    all: RefCell<Vec<Weak<Mutex<State>>>>,
+    /// The latest DATA frames in a row that were shorter than any gRPC message.
+    pub fragments: Cell<usize>,
+}
 
 impl OpenBodies {
     /// The body of the message with these headers.
@@ -43,7 +47,7 @@ impl OpenBodies {
         let state =
             State { stream, merged: VecDeque::new(), remaining, is_wanted: false, heir: None };
         let state = Arc::new(Mutex::new(state));
-        let mut all = self.0.borrow_mut();
+        let mut all = self.all.borrow_mut();
         if all.len() == all.capacity() {
             all.retain(|body| body.strong_count() > 0);
         }
@@ -53,7 +57,7 @@ impl OpenBodies {
 
     /// Takes the waiting frames out of `h2`, without opening any window.
     pub(super) fn merge_frames(&self) {
-        for body in self.0.borrow().iter().filter_map(Weak::upgrade) {
+        for body in self.all.borrow().iter().filter_map(Weak::upgrade) {
             body.lock().merge_frames();
         }
     }

@@ -20,6 +20,8 @@ pub(crate) const DATA_FRAME_BUDGET: usize = 1 << 30;
 /// A frame with a shorter payload is small.
 const SMALL_BYTES: usize = 512;
 
+const GRPC_PREFIX_BYTES: usize = 5;
+
 /// Small frames between two merges.
 const SMALL_FRAMES_MAX: usize = 1_024;
 
@@ -64,7 +66,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for MergingStream<S> {
         let mut at = out.filled().len();
         ready!(Pin::new(&mut this.stream).poll_read(cx, out))?;
         while let Some((kind, _)) = this.cursor.next(out.filled(), &mut at) {
-            this.small_frames += usize::from(kind == DATA && this.cursor.left < SMALL_BYTES);
+            if kind == DATA {
+                this.small_frames += usize::from(this.cursor.left < SMALL_BYTES);
+                let is_fragment = (1..GRPC_PREFIX_BYTES).contains(&this.cursor.left);
+                this.bodies.fragments.update(|count| if is_fragment { count + 1 } else { 0 });
+            }
         }
         Poll::Ready(Ok(()))
     }

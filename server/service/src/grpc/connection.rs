@@ -5,6 +5,7 @@
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -35,6 +36,9 @@ const WINDOW_BYTES: u32 = 1 << 20;
 
 /// The memory of `h2` for the small frames that arrive between two merges.
 const SMALL_FRAME_BYTES: usize = 4 << 20;
+
+/// More frames of a few bytes in a row are a flood: no gRPC library cuts messages so finely.
+const FRAGMENTS_MAX: usize = 2_048;
 
 /// Bytes that a stream may have waiting for the socket, as in hyper.
 const SEND_BUFFER_BYTES: usize = 400 << 10;
@@ -147,7 +151,8 @@ async fn serve(
     mut calls: Calls,
     is_closing: &Cell<bool>,
 ) -> io::Result<()> {
-    let io = Cork::new(MergingStream::from_client(io, calls.bodies()));
+    let bodies = calls.bodies();
+    let io = Cork::new(MergingStream::from_client(io, Rc::clone(&bodies)));
     let handshake = bounds.builder().handshake::<_, Bytes>(&io);
     let mut connection = handshake.await.map_err(io::Error::other)?;
     let pings = connection.ping_pong().ok_or(io::ErrorKind::Unsupported)?;
@@ -158,6 +163,10 @@ async fn serve(
         }
         if keepalive.poll_timed_out(cx) {
             connection.abrupt_shutdown(Reason::NO_ERROR);
+        }
+        if bodies.fragments.get() > FRAGMENTS_MAX {
+            bodies.fragments.set(0);
+            connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
         }
         io.cork();
         // Accepting also sends what is answered. The socket is read until it is empty once, and
