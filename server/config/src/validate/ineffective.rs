@@ -31,6 +31,9 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     let has_only_edge = (are_others_off || has_edge && !is_set("grpc") && !is_set("http"))
         && raw.cluster.members.is_empty()
         && raw.agent.nodes.is_empty();
+    if !has_edge && !raw.routes.iter().any(RawRoute::has_action) {
+        warn_of_response_headers(root, raw);
+    }
     let section = root.key("routes");
     for (field, route) in section.items(&raw.routes) {
         warn_of_unserved_route(&field, route, has_only_edge);
@@ -39,6 +42,21 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
         if route.auth == "none" {
             warn_of_missing_identity(&field, route);
         }
+    }
+}
+
+/// One warning is enough, because all routes may have the edits of `route_defaults`.
+fn warn_of_response_headers(root: &Field<'_>, raw: &RawConfig) {
+    let has_edits = |route: &RawRoute| {
+        let edits = &route.response_headers;
+        route.auth != "deny"
+            && edits.set.len() + edits.add.len() + edits.rename.len() + edits.remove.len() > 0
+    };
+    if let Some(index) = raw.routes.iter().position(has_edits) {
+        root.key("routes").index(index).key("response_headers").warn(
+            "`response_headers` has no effect because only the edge applies it",
+            "edit the headers in the proxy that forwards these requests",
+        );
     }
 }
 

@@ -31,6 +31,12 @@ upstreams: {n: {endpoints: ['127.0.0.1:1'], protocol: http2, retries: 0, max_con
 }
 
 #[test]
+fn response_headers_without_an_edge_get_a_warning() {
+    let text = "route_defaults: {response_headers: {set: {a: b}}}\nroutes: [{id: a, auth: p}]";
+    assert!(matches!(&warned(text)[..], [path] if path.ends_with(".response_headers")));
+}
+
+#[test]
 fn unknown_tier_gets_a_warning() {
     let optional = "requirements: {r: {any: [p], allow_missing: true, anonymous_tier: free}}";
     assert_eq!(warned(optional), [""; 0]);
