@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use tollgate_core::path::{PathOptions, normalize};
+use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
 use tollgate_core::route::{RouteRequest, normalize_host};
 use tollgate_core::time::Wall;
 
@@ -14,7 +14,9 @@ use super::readings::{Cause, Reading};
 use super::table::Route;
 use super::{AuthVerdict, Authorizer, ROUTE_KEY};
 use crate::limit::{Surcharge, merge_limits};
-use crate::{AuthRequest, Denial, DenialKind, Identity, LimitInput, NormalizedTarget, reasons};
+use crate::{
+    AuthRequest, Denial, DenialKind, Identity, LimitInput, NormalizedTarget, RouteLimit, reasons,
+};
 
 impl Authorizer {
     /// The readings that an allowed request must also pass, if there are any. Denies a request
@@ -52,22 +54,44 @@ impl Authorizer {
         for path in &path.alternatives().unwrap_or_default() {
             readings.extend(self.table.readings(route, request, &RouteRequest { path, ..sent })?);
         }
-        if route.matcher.path_forms != PathOptions::default() && route.terms.has_spellings() {
-            let others = path.other_splits(self.tolerated);
-            for path in others.iter().filter(|path| route.matcher.path.matches(path)) {
-                let target = format!("{path}?{}", sent.query);
-                readings.push(Reading {
-                    route,
-                    method: request.method,
-                    target,
-                    cause: Cause::Spelling,
-                });
-                readings.extend(self.table.readings(
-                    route,
-                    request,
-                    &RouteRequest { path, ..sent },
-                )?);
-            }
+        if route.matcher.path_forms != PathOptions::default() {
+            readings.extend(self.readings_of_forms(route, request, path, &sent)?);
+        }
+        Ok(readings)
+    }
+
+    /// The readings of an upstream that does not take the route's `allow_path_forms` literally.
+    fn readings_of_forms<'a>(
+        &'a self,
+        route: &'a Route,
+        request: &AuthRequest<'a>,
+        path: &NormalizedPath<'_>,
+        sent: &RouteRequest<'_>,
+    ) -> Result<Vec<Reading<'a>>, Denial> {
+        let method = request.method;
+        let own = |path: &str, cause| Reading {
+            route,
+            method,
+            target: format!("{path}?{}", sent.query),
+            cause,
+        };
+        let mut readings = Vec::new();
+        for path in
+            path.other_splits(self.tolerated).iter().filter(|it| route.matcher.path.matches(it))
+        {
+            readings.extend(route.terms.has_spellings().then(|| own(path, Cause::Spelling)));
+            let found = self.table.readings(route, request, &RouteRequest { path, ..*sent })?;
+            // The parameter `a%2Fb` must not spend the counter of `a`.
+            let is_counter = |it: &Reading<'_>| {
+                it.route.id == route.id && it.method == method && it.cause == Cause::Ordinary
+            };
+            readings.extend(found.into_iter().filter(|it| !is_counter(it)));
+        }
+        if route.limits.iter().any(RouteLimit::counts_by_path) {
+            let mut others =
+                path.other_splits(PathOptions { encoded_slash: true, ..self.tolerated });
+            others.extend(path.alternatives().unwrap_or_default());
+            readings.extend(others.iter().map(|path| own(path, Cause::Ordinary)));
         }
         Ok(readings)
     }

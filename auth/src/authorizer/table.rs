@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use foldhash::{HashMap, HashSet};
+use tollgate_core::path::PathOptions;
 use tollgate_core::route::{
     CoveredRoute, Lookalikes, Match, Overlap, Routes, Spellings, UnreachableRoute,
 };
@@ -82,6 +83,7 @@ impl RuleTable {
                 matcher: matcher.clone(),
                 counts_suffix,
                 has_readings: counts_suffix
+                    || matcher.path_forms != PathOptions::default()
                     || overlap != Overlap::default()
                     || terms != Terms::default(),
                 overlap,
@@ -99,13 +101,15 @@ impl RuleTable {
     #[inline]
     pub(super) fn check_spellings(&self, headers: &Headers<'_>) -> Result<(), Denial> {
         let judged = &self.judged_headers;
+        let is_punctuation = |letter: char| letter != '-' && !letter.is_ascii_alphanumeric();
         let is_other = |name: &str| {
-            name.contains('_')
+            name.contains(is_punctuation)
                 && !judged.contains(name)
-                && judged.contains(&*name.replace('_', "-"))
+                && judged.contains(&*name.replace(is_punctuation, "-"))
         };
         if !judged.is_empty() && headers.iter().any(|(name, _)| is_other(name)) {
-            let message = "a request header name has `_` where the gateway expects `-`";
+            let message =
+                "a request header name has other punctuation where the gateway expects `-`";
             return Err(Denial::with_message(reasons::AMBIGUOUS_ROUTE, message));
         }
         Ok(())

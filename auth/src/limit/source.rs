@@ -163,8 +163,8 @@ impl ValueSource {
         request: &AuthRequest<'a>,
         name: &str,
     ) -> Result<Cow<'a, str>, ValueFault> {
-        // CGI and its heirs read `_` as `-`.
-        let dash = |byte: u8| if byte == b'_' { b'-' } else { byte };
+        // CGI and its heirs read `_` as `-`, and some do so with all punctuation.
+        let dash = |byte: u8| if byte.is_ascii_alphanumeric() { byte } else { b'-' };
         let is_named = |sent: &str| {
             sent.len() == name.len()
                 && (sent == name || sent.bytes().map(dash).eq(name.bytes().map(dash)))

@@ -49,10 +49,20 @@ impl<T> Routes<T> {
             Ok(_) => return None,
             Err(error) => return Some(Err(error)),
         };
-        // `/admin%2Fx` on the route `/*` must not pass by the route `/admin/*`.
-        let passes_by = |reading: &str| find(reading).is_some_and(|(other, ..)| other < rank);
-        let readings = path.other_splits(common);
-        if readings.iter().any(|reading| passes_by(reading) || passes_by(&lower_case(reading))) {
+        // `/admin%2Fx` on the route `/*` must not pass by the route `/admin/*`. That route's method
+        // and conditions do not matter, because they have other spellings too.
+        let passes_by = |reading: &str| {
+            self.paths_before(rank, &RouteRequest { path: reading, ..*request })
+                .any(|other| other.matches(reading) && !other.matches(path.matched()))
+        };
+        // `/admin;.css` is no style sheet. A slash may leave the pattern: `/:id` is to hold one.
+        let cuts = path.other_splits(PathOptions { encoded_slash: true, ..common });
+        if cuts.iter().any(|cut| !own.path.matches(cut))
+            || path
+                .other_splits(common)
+                .iter()
+                .any(|it| passes_by(it) || passes_by(&lower_case(it)))
+        {
             return Some(Err(PathError::OtherRoute));
         }
         Some(Ok(path))
@@ -72,6 +82,7 @@ mod tests {
             ("/s3/admin/*", none),
             ("/projects/:id/issues", PathOptions { encoded_slash: true, ..none }),
             ("/s3/keyed/*", PathOptions::ALL),
+            ("/css/{name}.css", PathOptions { semicolon: true, ..none }),
             ("/*", none),
         ];
         let routes = routes.map(|(path, path_forms)| {
@@ -93,6 +104,7 @@ mod tests {
             ("/a%2Fb", "encoded_slash"),
             ("/a/../s3/b%2Fc", "encoded_slash"),
             ("/projects/a;b/issues", "semicolon"),
+            ("/css/a;b.css", "other_route"),
             ("/s3/a%00", "control_character"),
             ("/s3/..%2Fa", "encoded_slash"),
             ("/s3/admin/a;b", "semicolon"),

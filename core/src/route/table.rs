@@ -140,6 +140,18 @@ impl<T> Routes<T> {
         matching.into_iter().map(|(one, value)| (one, value))
     }
 
+    /// The paths of the host's routes that precede `rank`, and may match the request.
+    pub(super) fn paths_before(
+        &self,
+        rank: usize,
+        request: &RouteRequest<'_>,
+    ) -> impl Iterator<Item = &super::PathPattern> {
+        let indices = self.by_first_segment(request).iter().chain(&self.others);
+        let entries =
+            indices.filter(move |index| **index < rank).map(|index| &self.entries[*index]);
+        entries.filter_map(|entry| Some(&self.match_host(entry, request)?.path))
+    }
+
     /// The methods of the routes that match the request in all other respects.
     pub fn methods(&self, request: &RouteRequest<'_>) -> BTreeSet<&str> {
         let indices = self.by_first_segment(request).iter().chain(&self.others);

@@ -3,6 +3,7 @@ needs: routes
 config:
   limits:
     guarded: {by: [ip], limit: 9, window: 365d}
+    per-page: {by: [path], limit: 1, window: 365d}
   routes:
     open: {match: {methods: [GET]}}
     keyed: {auth: keys, limits: [guarded]}
@@ -14,6 +15,9 @@ config:
       allow_path_forms: [encoded_slash, semicolon]
       allow: "!request.path.startsWith('/objects/own/')"
     locked-objects: {match: {path: /objects/locked/*}, auth: keys}
+    locked-deletes: {match: {path: /objects/c/d, methods: [DELETE]}, auth: keys}
+    locked-logs: {match: {path: "~/objects/logs/[a-z]+"}, auth: keys}
+    pages: {match: {path: /pages/*}, allow_path_forms: [semicolon], limits: [per-page]}
     small: {upstream: {service: origin, max_body_size: 1KiB}}
     composed: {compose: {requests: [{name: one, service: origin, path: /}]}}
 steps:
@@ -32,6 +36,10 @@ steps:
   - {request: /objects/own%2Fa, expect: {status: 403, reason: policy}}
   - {request: /objects/a%252F, expect: {status: 400, reason: encoded_twice}}
   - {request: /objects/locked%2Fa, expect: {status: 400, reason: other_route}}
+  - {request: "/objects/c%2Fd?_method=DELETE", expect: {status: 400, reason: other_route}}
+  - {request: /objects/logs%2Fa, expect: {status: 401}}
+  - {request: /pages/a, expect: {status: 200}}
+  - {request: "/pages/a;1", expect: {status: 429}}
   - request: /small
     method: PUT
     body: [&c [&b [&a "0123456789012345678901234567890123456789", *a, *a], *b, *b], *c, *c]

@@ -31,7 +31,7 @@ upstreams:
     );
     let proxies = "forward_auth: {proxies: [127.0.0.1]}";
     let node = Tollgate::builder().http(proxies).edge("").sections(&sections).start().await?;
-    for (name, status) in [("x_debug", 400), ("x_beta", 400), ("x_trial", 400), ("x_other", 200)] {
+    for (name, status) in [("x_debug", 400), ("x.beta", 400), ("x_trial", 400), ("x_other", 200)] {
         let line =
             [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", "/")];
         let headers = [&line[..], &[(name, "sent")]].concat();
@@ -114,7 +114,7 @@ routes: [{id: all, auth: none, limits: [passes], upstream: next}]";
     let edge = node.edge_addr()?;
     let config = std::fs::read_to_string(node.dir().join("tollgate.yaml"))?;
     node.replace_config(&config.replace("'127.0.0.1:1'", &format!("'{edge}'")))?;
-    node.wait_events("config_reloaded", 1).await?;
+    node.wait_events("config_loaded", 2).await?;
     let response = http::get(edge, "/", &[("cdn-loop", "other; v=1")]).await?;
     ensure!(response.status == 508, "{response:?}");
     assert_eq!(response.header("x-ratelimit-remaining"), Some("1"));
