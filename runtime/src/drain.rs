@@ -154,7 +154,7 @@ impl Signals {
         })
     }
 
-    /// Leaves only SIGINT.
+    /// Ignores SIGTERM from now on.
     pub const fn ignore_terminate(&mut self) {
         self.ignores_terminate = true;
     }

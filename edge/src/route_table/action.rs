@@ -1,11 +1,11 @@
-//! The kinds of things that a route does with an allowed request.
+//! Route actions: forward, compose, redirect or respond.
 
 use http::{HeaderMap, Method};
 
 use super::{Composition, Forward};
 use crate::{DirectResponse, Redirect};
 
-/// What a route does with an allowed request.
+/// A route's action for an allowed request.
 #[derive(Clone, Debug, Default)]
 pub enum Action {
     /// Nothing: another proxy forwards this route.

@@ -103,7 +103,7 @@ pub struct Route {
     pub request_headers: HeaderEdits,
     /// Edits to the response headers of allowed requests.
     pub response_headers: HeaderEdits,
-    /// Those of the written headers that denials, errors and preflights get too.
+    /// The response headers that denials, errors and preflights get too.
     pub always_headers: Box<[(HeaderName, HeaderTemplate)]>,
     /// Whether requests pass when no node is reachable.
     pub fails_open: bool,

@@ -92,7 +92,7 @@ impl Failure {
     }
 }
 
-/// What `problem` means for an order of `hosts`.
+/// Classifies the CA's answer to an order for `hosts`.
 pub(crate) fn classify(problem: &Problem, hosts: &[String]) -> FailureKind {
     let is_limit = error_type(problem) == "rateLimited";
     if !is_limit && !is_final(problem) {

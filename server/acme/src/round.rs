@@ -228,7 +228,7 @@ impl Round<'_> {
         false
     }
 
-    /// Those of `hosts` that need a certificate.
+    /// The hosts that need a certificate.
     fn due(&self, hosts: &[String]) -> Vec<String> {
         hosts.iter().filter(|host| is_due(self.state, self.acme, host, self.now)).cloned().collect()
     }
