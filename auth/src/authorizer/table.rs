@@ -32,6 +32,8 @@ pub struct RuleTable {
     pub(super) methods: BTreeSet<Arc<str>>,
     /// The request headers that routes match and expressions name.
     judged_headers: HashSet<Box<str>>,
+    /// The `-` spellings of the judged headers that have other punctuation.
+    dashed_headers: HashSet<String>,
 }
 
 /// One path of a route.
@@ -94,6 +96,8 @@ impl RuleTable {
             table.by_id.insert(Arc::clone(&rule.id), Arc::clone(&route));
             table.by_index.push(route);
         }
+        let punctuated = table.judged_headers.iter().filter(|name| name.contains(is_punctuation));
+        table.dashed_headers = punctuated.map(|name| name.replace(is_punctuation, "-")).collect();
         Ok(table)
     }
 
@@ -101,15 +105,18 @@ impl RuleTable {
     #[inline]
     pub(super) fn check_spellings(&self, headers: &Headers<'_>) -> Result<(), Denial> {
         let judged = &self.judged_headers;
-        let is_punctuation = |letter: char| letter != '-' && !letter.is_ascii_alphanumeric();
         let is_other = |name: &str| {
-            name.contains(is_punctuation)
-                && !judged.contains(name)
-                && judged.contains(&*name.replace(is_punctuation, "-"))
+            let resembles = if name.contains(is_punctuation) {
+                let dashed = name.replace(is_punctuation, "-");
+                judged.contains(&*dashed) || self.dashed_headers.contains(&dashed)
+            } else {
+                self.dashed_headers.contains(name)
+            };
+            resembles && !judged.contains(name)
         };
         if !judged.is_empty() && headers.iter().any(|(name, _)| is_other(name)) {
             let message =
-                "a request header name has other punctuation where the gateway expects `-`";
+                "a request header name differs only in punctuation from one that the gateway uses";
             return Err(Denial::with_message(reasons::AMBIGUOUS_ROUTE, message));
         }
         Ok(())
@@ -131,6 +138,10 @@ impl RuleTable {
             .get(id)
             .is_some_and(|it| it.depends_on_method() && it.matcher.matches_method("POST"))
     }
+}
+
+const fn is_punctuation(letter: char) -> bool {
+    letter != '-' && !letter.is_ascii_alphanumeric()
 }
 
 impl Route {

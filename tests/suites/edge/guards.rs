@@ -31,7 +31,15 @@ upstreams:
     );
     let proxies = "forward_auth: {proxies: [127.0.0.1]}";
     let node = Tollgate::builder().http(proxies).edge("").sections(&sections).start().await?;
-    for (name, status) in [("x_debug", 400), ("x.beta", 400), ("x_trial", 400), ("x_other", 200)] {
+    for (name, status) in [
+        ("x_debug", 400),
+        ("x.beta", 400),
+        ("x_trial", 400),
+        ("beta-id", 400),
+        ("beta.id", 400),
+        ("beta_id", 200),
+        ("x_other", 200),
+    ] {
         let line =
             [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", "/")];
         let headers = [&line[..], &[(name, "sent")]].concat();
