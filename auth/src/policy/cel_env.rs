@@ -40,8 +40,8 @@ pub(super) static CEL_ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
         env.add_overload("ip", "ip", vec![STRING_TYPE], ip),
         env.add_overload("network", "network", vec![STRING_TYPE, INT_TYPE, INT_TYPE], network),
     ];
-    // Fails only for a name that is there twice; without its functions a policy would only deny.
-    debug_assert!(declared.iter().all(Result::is_ok));
+    // Fails only for a name that is there twice, which every test of a policy would show.
+    assert!(declared.iter().all(Result::is_ok));
     Arc::new(env)
 });
 

@@ -288,3 +288,18 @@ fn numeric_overflow_denies_without_panic() {
         assert!(!result.is_allowed(), "{source}: {result:?}");
     }
 }
+
+/// `cel` 0.16 allows the first two and denies the third. Its network extension allows the fourth
+/// and denies the last.
+#[test]
+fn library_keeps_released_results() {
+    for (source, is_allowed) in [
+        ("!(double(claims.sub == 'ann' ? 'NaN' : '1') > 100.0)", false),
+        ("!(claims.groups in {'a': true})", false),
+        ("'id' in claims.groups + claims.org", true),
+        ("ip(request.source_ip) != '10.0.0.7'", false),
+        ("cidr('10.0.0.0/8').containsIP('::ffff:10.0.0.7')", true),
+    ] {
+        assert_eq!(evaluate(source).is_allowed(), is_allowed, "{source}");
+    }
+}

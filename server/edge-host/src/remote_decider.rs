@@ -226,7 +226,6 @@ fn read_caller(response: &CheckResponse) -> Caller<'_> {
 }
 
 /// Only status zero with an `ok_response` allows the request.
-#[expect(clippy::result_large_err, reason = "`Allowed` is larger")]
 fn read_outcome(
     request: &DecisionRequest<'_>,
     response: &mut CheckResponse,

@@ -9,8 +9,9 @@ use super::tree::Tree;
 
 const CARGO_CONFIG: &str = ".cargo/config.toml";
 
-/// The only build setting allowed there, without whitespace. The simulation seeds tokio with it.
-const SIMULATION_FLAGS: &str = r#"rustflags=["--cfg","tokio_unstable"]"#;
+/// The settings allowed there, without whitespace. The installed binary needs neither.
+const SETTINGS: [&str; 2] =
+    [r#"rustflags=["--cfg","tokio_unstable"]"#, r#"MALLOC_CONF="thp:always,metadata_thp:always""#];
 
 /// Code that is not part of the installed binary.
 const NOT_INSTALLED: [&str; 5] = ["benches/", "fuzz/", "raft/src/sim/", "tests/", "xtask/"];
@@ -48,7 +49,7 @@ fn build_settings(config: &str) -> Vec<Finding> {
         let line: String = line.split('#').take(1).flat_map(str::split_whitespace).collect();
         if line.starts_with('[') {
             table = line;
-        } else if !line.is_empty() && table != "[alias]" && line != SIMULATION_FLAGS {
+        } else if !line.is_empty() && table != "[alias]" && !SETTINGS.contains(&line.as_str()) {
             let message = "`cargo install --git` ignores this file: do not configure builds here";
             findings.push(Finding::new(CARGO_CONFIG, index + 1, message.into()));
         }

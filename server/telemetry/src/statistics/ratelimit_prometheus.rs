@@ -105,7 +105,7 @@ fn response_time(page: &mut Page, times: &HistogramSnapshot, unit: TimeUnit) {
     let bucket = format!("{RESPONSE_TIME}_bucket");
     for (text, thousandths) in REFERENCE_BOUNDS {
         let bound = thousandth * u32::try_from(thousandths).unwrap_or(u32::MAX);
-        debug_assert!(BOUNDS.contains(&bound), "no bucket ends at {text}");
+        assert!(BOUNDS.contains(&bound), "no bucket ends at {text}");
         page.sample(&bucket, &[method, ("le", text)], times.within(bound));
     }
     page.sample(&bucket, &[method, ("le", "+Inf")], times.count());
