@@ -24,9 +24,6 @@ use crate::wait::{self, Probe};
 /// The variable that names the Envoy to run, by its absolute path.
 const BINARY_VARIABLE: &str = "TOLLGATE_ENVOY";
 
-/// The variable that names an older one.
-const OLDER_VARIABLE: &str = "TOLLGATE_OLDER_ENVOY";
-
 /// The longest wait from the start of the process to its first answer.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -49,21 +46,6 @@ pub fn binary_or_skip(name: &str) -> anyhow::Result<Option<PathBuf>> {
         skip(name, &format!("no Envoy: set {BINARY_VARIABLE} or run `cargo xtask test`"));
     }
     Ok(installed)
-}
-
-/// The Envoy of this machine and an older one (1.36), of what there is; without any the test `name`
-/// is recorded as skipped.
-///
-/// # Errors
-/// When a variable names one which does not exist.
-pub fn all_or_skip(name: &str) -> anyhow::Result<Vec<PathBuf>> {
-    let older = std::env::var_os(OLDER_VARIABLE).map(PathBuf::from);
-    if older.is_none() {
-        skip(name, &format!("only with the newest Envoy: {OLDER_VARIABLE} names no older one"));
-    }
-    let all: Vec<_> = binary_or_skip(name)?.into_iter().chain(older).collect();
-    ensure!(all.iter().all(|path| path.is_file()), "one of these is not there: {all:?}");
-    Ok(all)
 }
 
 /// A running Envoy. Dropped, its process is killed.

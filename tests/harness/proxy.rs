@@ -1,6 +1,6 @@
 //! Third-party proxies that use forward auth: nginx, Traefik, Caddy, HAProxy.
 //!
-//! `cargo xtask test` finds them; a machine without one skips its test by name.
+//! `cargo xtask interop` finds them; a machine without one skips its test by name.
 
 use std::fs;
 use std::net::SocketAddr;

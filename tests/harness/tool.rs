@@ -1,4 +1,4 @@
-//! Programs and folders that `cargo xtask test` finds, and names in a variable.
+//! Programs and folders that `cargo xtask interop` finds, and names in a variable.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use crate::skip::skip;
 pub fn or_skip(name: &str, variable: &str) -> Option<PathBuf> {
     let path = std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from);
     if path.is_none() {
-        skip(name, &format!("no {variable}; CONTRIBUTING.md says what to install"));
+        skip(name, &format!("no {variable}, which `cargo xtask interop` sets"));
     }
     path
 }

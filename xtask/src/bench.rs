@@ -64,7 +64,7 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
             Ok(envoy) => drop(driver.env("TOLLGATE_ENVOY", envoy)),
             Err(error) => eprintln!("xtask: without Envoy: {error:#}"),
         }
-        driver.envs(["traefik", "caddy"].iter().filter_map(|it| test_tools::peer(workspace, it)));
+        driver.envs(["traefik", "caddy"].iter().filter_map(|it| test_tools::proxy(workspace, it)));
     }
     process::run(&mut driver)?;
     Ok(ExitCode::SUCCESS)

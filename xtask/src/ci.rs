@@ -9,6 +9,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
+use crate::interop::Interop;
 use crate::process::{self, cargo};
 use crate::stages::{self, Phase};
 use crate::test::Tests;
@@ -27,6 +28,7 @@ const ADVISORIES_SECONDS: &str = "60";
 /// Runs the stages; fails with the first stage that fails.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     let tests = Tests::new(workspace);
+    let interop = Interop::new(workspace, &tests);
     let quick = Phase {
         foreground: &[("house", &|| house(workspace))],
         background: &[
@@ -36,10 +38,11 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
             ("advisories", &advisories),
         ],
     };
-    let build = Phase { foreground: &[("build", &|| tests.build_suites())], background: &[] };
+    let build = Phase { foreground: &[("build", &|| interop.build())], background: &[] };
     let processes = Phase {
         foreground: &[
             ("suites", &|| tests.run_suites()),
+            ("interop", &|| interop.run(&[])),
             ("released", &|| released::run_ci(workspace, tests.suites()?)),
         ],
         // The first three end on one core. The last keeps both busy once the tests are over.

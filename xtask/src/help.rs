@@ -7,7 +7,7 @@ cargo xtask VERB: checks, tests, benchmarks and packaging for this workspace
 Every day
   ci                 everything that must hold before a change lands; never writes to the
                      source tree. After fmt, house (arrows + tidy), deny, advisories and build, it
-                     runs the suites, released and the unit tests. Beside them, at the lowest
+                     runs the suites, interop, released and the unit tests. Beside them, at the lowest
                      priority, run unit-build, clippy, lint, sim, doctests, doc and binary (clippy
                      with a release's features). Ends with a table of minutes and the list of skips.
   lint               checks the JavaScript of the dashboard and its tests with ESLint, and the
@@ -18,10 +18,12 @@ Every day
   codegen            writes proto/src/generated from proto/tollgate (needs no protoc), docs/reference
                      from the code, the dashboards in deploy/grafana, and deploy/kubernetes from
                      the Helm chart. CI fails where one is stale.
-  test [ARGS]        installs what the tests need into target/, builds the binaries, runs
-                     every test. ARGS go to cargo test as they are:
+  test [ARGS]        installs Envoy and PyYAML into target/, and runs the unit, simulation and process
+                     tests. ARGS go to cargo test as they are:
                        cargo xtask test denies_the_hit -- --nocapture
                        cargo xtask test -p tollgate-core
+  interop [FILTER]…  runs the tests against other proxies, an older Envoy, a browser, a CA, Helm,
+                     Prometheus and other languages' clients, which it installs. Part of ci.
   released           what users of earlier versions rely on, checked against this build: their data,
                      configuration, schema, command line, HTTP interfaces, metrics and client programs;
                      and a cluster whose nodes are replaced under load. Part of ci.
@@ -117,7 +119,7 @@ Environment
   TOLLGATE_LLAMA_SERVER
                      a llama-server binary, which llm then does not install with micromamba
   TOLLGATE_NGINX, TOLLGATE_CADDY, TOLLGATE_TRAEFIK
-                     proxies to test with; else from PATH if recent enough, else from PyPI
+                     proxies to test with; else from PATH if recent enough, else from conda-forge
   TOLLGATE_HAPROXY   a HAProxy binary with Lua; `bench peers --help` lists the other peers'
   TOLLGATE_OAUTH2_PROXY
                      an oauth2-proxy binary; else from PATH, else from conda-forge
@@ -126,7 +128,7 @@ Environment
   TOLLGATE_RELEASED  a folder of earlier versions, for released; else ../shared/released
   PROPTEST_RNG_SEED  the seed of the property tests; else 1
   Set for the tests: TOLLGATE_BIN (the built tollgate), TOLLGATE_ENVOY, TOLLGATE_PYTHON (one that
-  has grpcio-tools and schemathesis), TOLLGATE_VECTORS (absolute), TOLLGATE_SKIP_LOG (a file to
+  has the tests' Python packages), TOLLGATE_VECTORS (absolute), TOLLGATE_SKIP_LOG (a file to
   which a test that skips appends `name: reason`).
 
 Exit status: 0 success, 1 a check failed, 2 usage error.
@@ -142,6 +144,7 @@ mod tests {
             "ci",
             "fix",
             "test",
+            "interop",
             "tidy",
             "arrows",
             "bench",

@@ -18,6 +18,7 @@ mod generated;
 mod grafana;
 mod help;
 mod install;
+mod interop;
 mod lint;
 mod llm;
 mod notices;
@@ -65,6 +66,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
     let takes_args = matches!(
         verb,
         "test"
+            | "interop"
             | "bench"
             | "fuzz"
             | "sim"
@@ -93,6 +95,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "e2e" => return e2e::run(&workspace, rest),
         "install-test" => return install::run(&workspace, rest),
         "test" => test::run(&workspace, rest)?,
+        "interop" => interop::run(&workspace, rest)?,
         "released" => released::run(&workspace)?,
         "collector" => collector::run(&workspace)?,
         "llm" if rest.is_empty() => llm::run(&workspace)?,

@@ -1,10 +1,9 @@
-//! `cargo xtask test`: installs the tests' tools, then builds and runs the tests.
+//! `cargo xtask test`: builds and runs the tests that need no counterpart but Envoy.
 //!
 //! The tests start real processes; they find them through the environment that is set here and
 //! never search for them. Arguments go to `cargo test` as they are.
 
 use std::cmp::Reverse;
-use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::panic::resume_unwind;
 use std::process::Command;
@@ -17,20 +16,21 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::process::{self, cargo};
 use crate::programs::{self, Program};
+use crate::skips::Skip;
 use crate::stages::{self, Phase};
 use crate::workspace::Workspace;
-use crate::{failures, skips, test_tools};
+use crate::{failures, setup, skips, test_tools};
 
 /// The variable from which property tests take their seed.
 const SEED: &str = "PROPTEST_RNG_SEED";
 
 /// If no test of the suites ends for this long, one of them hangs.
-const SILENCE_MAX: Duration = Duration::from_secs(300);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// The tests of one run, and the results of its build stages.
 pub(crate) struct Tests<'a> {
     workspace: &'a Workspace,
-    variables: OnceLock<Vec<(&'static str, OsString)>>,
+    variables: OnceLock<Vec<test_tools::Variable>>,
     suites: OnceLock<Program>,
     /// All other test programs.
     units: OnceLock<Vec<Program>>,
@@ -38,6 +38,9 @@ pub(crate) struct Tests<'a> {
 
 /// Runs the tests and then lists what they skipped.
 pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
+    if let Some(downloads) = setup::downloads(workspace)? {
+        eprintln!("xtask: besides the crates of Cargo.lock, {downloads}");
+    }
     let tests = Tests::new(workspace);
     if !args.is_empty() {
         skips::clear(workspace)?;
@@ -54,7 +57,11 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     };
     let units = Phase {
         foreground: &[("unit", &|| tests.run_units())],
-        background: &[("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None))],
+        background: &[
+            ("doctests", &|| tests.cargo_test(&["--doc".into()]).map(|()| None)),
+            ("interop", &|| Ok(Some("`cargo xtask interop` tests the other counterparts".into()))),
+            ("released", &|| Ok(Some("`cargo xtask released` tests earlier versions".into()))),
+        ],
     };
     stages::run(workspace, &[build, processes, units])
 }
@@ -84,7 +91,12 @@ impl<'a> Tests<'a> {
 
     pub(crate) fn run_suites(&self) -> Result<Option<String>> {
         let suites = self.with_tools(self.suites()?.command(self.workspace));
-        run_quoting_failures(suites, SILENCE_MAX).map(|()| None)
+        run_quoting_failures(suites, SILENCE_MAX)?;
+        // Neither verb would ever run such a test.
+        for Skip { name, reason } in skips::read(self.workspace)? {
+            ensure!(!reason.contains("xtask interop"), "{name}: {reason}; mark it with #[ignore]");
+        }
+        Ok(None)
     }
 
     pub(crate) fn build_units(&self) -> Result<Option<String>> {
@@ -140,12 +152,12 @@ impl<'a> Tests<'a> {
         Ok(())
     }
 
-    fn install_tools(&self) -> Result<()> {
-        let _ = self.variables.set(test_tools::variables(self.workspace)?);
+    pub(crate) fn install_tools(&self) -> Result<()> {
+        let _ = self.variables.set(test_tools::basic(self.workspace)?);
         Ok(())
     }
 
-    fn with_tools(&self, mut command: Command) -> Command {
+    pub(crate) fn with_tools(&self, mut command: Command) -> Command {
         command.env("TOLLGATE_SKIP_LOG", skips::log(self.workspace));
         // With random cases, a commit could fail for a fault that has nothing to do with it.
         command.env(SEED, std::env::var_os(SEED).unwrap_or_else(|| "1".into()));
@@ -158,7 +170,7 @@ impl<'a> Tests<'a> {
 }
 
 /// The error repeats the output of the failed tests, which later output may have buried.
-fn run_quoting_failures(mut tests: Command, silence_max: Duration) -> Result<()> {
+pub(crate) fn run_quoting_failures(mut tests: Command, silence_max: Duration) -> Result<()> {
     let (outcome, output) = process::run_tee(&mut tests, silence_max)?;
     outcome.map_err(|error| anyhow!("{error:#}{}", failures::summarize(&output)))
 }

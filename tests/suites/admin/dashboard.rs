@@ -48,6 +48,7 @@ impl Browser {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn operator_runs_cluster_from_browser() -> anyhow::Result<()> {
     let name = "admin::dashboard::operator_runs_cluster_from_browser";
     let (Some(browser), Some(envoy)) = (Browser::or_skip(name), envoy::binary_or_skip(name)?)

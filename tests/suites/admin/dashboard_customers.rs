@@ -22,6 +22,7 @@ routes:
   - {id: reports, match: {path: /reports}, auth: keys, scopes: ['reports:read'], upstream: shop}";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn operator_upgrades_limited_customer() -> anyhow::Result<()> {
     let name = "admin::dashboard_customers::operator_upgrades_limited_customer";
     let Some(browser) = Browser::or_skip(name) else { return Ok(()) };

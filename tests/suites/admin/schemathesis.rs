@@ -129,6 +129,7 @@ async fn both_listeners_serve_openapi_publicly() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn http_listener_conforms_to_openapi() -> anyhow::Result<()> {
     let name = "admin::schemathesis::http_listener_conforms_to_openapi";
     let Some(python) = python::or_skip(name, "schemathesis") else { return Ok(()) };
@@ -146,6 +147,7 @@ async fn http_listener_conforms_to_openapi() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn admin_listener_conforms_to_openapi() -> anyhow::Result<()> {
     let name = "admin::schemathesis::admin_listener_conforms_to_openapi";
     let Some(python) = python::or_skip(name, "schemathesis") else { return Ok(()) };

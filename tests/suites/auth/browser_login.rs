@@ -15,6 +15,7 @@ use super::oidc_provider::{Browser, OidcProvider, TIMEOUT};
 use super::proxy_configs::doc_example;
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn oauth2_proxy_logs_a_browser_in() -> anyhow::Result<()> {
     let name = "auth::browser_login::oauth2_proxy_logs_a_browser_in";
     let Some(program) = tool::or_skip(name, "TOLLGATE_OAUTH2_PROXY") else { return Ok(()) };

@@ -115,17 +115,20 @@ async fn expect_protected(name: &str, kind: Kind, arrange: ConfigureFn) -> anyho
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn nginx_protects_an_upstream() -> anyhow::Result<()> {
     expect_protected("auth::forward_auth::nginx_protects_an_upstream", Kind::Nginx, nginx).await
 }
 
 /// nginx accepts only 401 and 403, yet still reports a spent limit.
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn nginx_sends_retry_after() -> anyhow::Result<()> {
     expect_limited("auth::forward_auth::nginx_sends_retry_after", Kind::Nginx, nginx).await
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn haproxy_sends_retry_after() -> anyhow::Result<()> {
     expect_limited("auth::forward_auth::haproxy_sends_retry_after", Kind::HaProxy, haproxy).await
 }
@@ -163,17 +166,20 @@ routes:
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn traefik_protects_an_upstream() -> anyhow::Result<()> {
     expect_protected("auth::forward_auth::traefik_protects_an_upstream", Kind::Traefik, traefik)
         .await
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn caddy_protects_an_upstream() -> anyhow::Result<()> {
     expect_protected("auth::forward_auth::caddy_protects_an_upstream", Kind::Caddy, caddy).await
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn haproxy_protects_an_upstream() -> anyhow::Result<()> {
     let name = "auth::forward_auth::haproxy_protects_an_upstream";
     expect_protected(name, Kind::HaProxy, haproxy).await

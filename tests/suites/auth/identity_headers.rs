@@ -276,29 +276,26 @@ routes:
     }
 }
 
-/// Checks every available Envoy version, configured as documented.
-async fn check_envoys(name: &str, is_http: bool) -> anyhow::Result<()> {
-    for binary in envoy::all_or_skip(name)? {
-        let fixture = Fixture::start("").await?;
-        let (node, upstream) = (&fixture.node, fixture.upstream.address());
-        let bootstrap =
-            proxy_configs::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
-        let envoy = Envoy::start_text(&binary, &bootstrap, &[]).await?;
-        let in_query = if is_http { 400 } else { 200 };
-        let front = FrontProxy { address: envoy.address(), forged: 200, in_query, forwards: true };
-        fixture.check_all(front).await?;
-    }
-    Ok(())
+/// Checks Envoy, configured as documented.
+async fn check_envoy(name: &str, is_http: bool) -> anyhow::Result<()> {
+    let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
+    let fixture = Fixture::start("").await?;
+    let (node, upstream) = (&fixture.node, fixture.upstream.address());
+    let bootstrap = proxy_configs::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
+    let envoy = Envoy::start_text(&binary, &bootstrap, &[]).await?;
+    let in_query = if is_http { 400 } else { 200 };
+    let front = FrontProxy { address: envoy.address(), forged: 200, in_query, forwards: true };
+    fixture.check_all(front).await
 }
 
 #[tokio::test]
 async fn envoy_over_grpc_keeps_upstreams_safe() -> anyhow::Result<()> {
-    check_envoys("auth::identity_headers::envoy_over_grpc_keeps_upstreams_safe", false).await
+    check_envoy("auth::identity_headers::envoy_over_grpc_keeps_upstreams_safe", false).await
 }
 
 #[tokio::test]
 async fn envoy_over_http_keeps_upstreams_safe() -> anyhow::Result<()> {
-    check_envoys("auth::identity_headers::envoy_over_http_keeps_upstreams_safe", true).await
+    check_envoy("auth::identity_headers::envoy_over_http_keeps_upstreams_safe", true).await
 }
 
 #[tokio::test]
@@ -310,13 +307,14 @@ async fn the_edge_keeps_upstreams_safe() -> anyhow::Result<()> {
 
 /// The nginx recipe removes credentials itself, whatever their provider says.
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn nginx_keeps_upstreams_safe() -> anyhow::Result<()> {
     let name = "auth::identity_headers::nginx_keeps_upstreams_safe";
     let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };
     let fixture = Fixture::start("").await?;
     let proxy = fixture.start_proxy(&program, proxy_configs::nginx).await?;
-    let address = proxy.address();
-    let front = FrontProxy { address, forged: 400, in_query: 400, forwards: false };
+    let front =
+        FrontProxy { address: proxy.address(), forged: 400, in_query: 400, forwards: false };
     fixture.check_all(front).await?;
     // A client of HTTP/1.0 need not name a host: nginx takes the server's name.
     let (status, _) = fixture.send(front, "GET /open/x HTTP/1.0\r\n").await?;
@@ -325,9 +323,8 @@ async fn nginx_keeps_upstreams_safe() -> anyhow::Result<()> {
 }
 
 async fn check_proxy(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Result<()> {
-    let Some(program) = kind.or_skip(&format!("auth::identity_headers::{name}")) else {
-        return Ok(());
-    };
+    let name = format!("auth::identity_headers::{name}");
+    let Some(program) = kind.or_skip(&name) else { return Ok(()) };
     let fixture = Fixture::start("").await?;
     let proxy = fixture.start_proxy(&program, arrange).await?;
     let address = proxy.address();
@@ -335,11 +332,13 @@ async fn check_proxy(name: &str, kind: Kind, arrange: ConfigureFn) -> anyhow::Re
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn traefik_keeps_upstreams_safe() -> anyhow::Result<()> {
     check_proxy("traefik_keeps_upstreams_safe", Kind::Traefik, proxy_configs::traefik).await
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn haproxy_keeps_upstreams_safe() -> anyhow::Result<()> {
     check_proxy("haproxy_keeps_upstreams_safe", Kind::HaProxy, proxy_configs::haproxy).await
 }
@@ -347,6 +346,7 @@ async fn haproxy_keeps_upstreams_safe() -> anyhow::Result<()> {
 /// The older Caddy keeps headers that the response lacks, so the docs require a newer one; forging
 /// fails there too.
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn caddy_keeps_upstreams_safe() -> anyhow::Result<()> {
     let name = "auth::identity_headers::caddy_keeps_upstreams_safe";
     let (newest, older) = (Kind::Caddy.or_skip(name), proxy::older_caddy_or_skip(name));

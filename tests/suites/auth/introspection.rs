@@ -67,6 +67,7 @@ async fn get(edge: SocketAddr, path: &str, token: &str) -> anyhow::Result<HttpRe
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn only_access_tokens_pass() -> anyhow::Result<()> {
     // The audience of an ID token is `app`.
     for keys in [&format!("audiences: ['{API}', app]"), "clients: [app]"] {
@@ -96,6 +97,7 @@ async fn only_access_tokens_pass() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn revoked_token_fails_after_the_cache_time() -> anyhow::Result<()> {
     let test = "revoked_token_fails_after_the_cache_time";
     let Some(it) = Fixture::or_skip(test, "clients: [app], cache: 1h").await? else {
@@ -122,6 +124,7 @@ async fn revoked_token_fails_after_the_cache_time() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn concurrent_requests_make_one_call() -> anyhow::Result<()> {
     let (test, keys) =
         ("concurrent_requests_make_one_call", "clients: [app], timeout: 30s, cache: 1h");
@@ -148,6 +151,7 @@ async fn concurrent_requests_make_one_call() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn failing_issuer_gives_503() -> anyhow::Result<()> {
     let keys = "clients: [app], timeout: 2s, cache: 1h";
     let Some(mut it) = Fixture::or_skip("failing_issuer_gives_503", keys).await? else {
@@ -168,6 +172,7 @@ async fn failing_issuer_gives_503() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn issuer_gets_no_flood_or_foreign_token() -> anyhow::Result<()> {
     let (test, keys) = (
         "issuer_gets_no_flood_or_foreign_token",
@@ -191,6 +196,7 @@ async fn issuer_gets_no_flood_or_foreign_token() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn standalone_edge_needs_no_secret() -> anyhow::Result<()> {
     let test = "standalone_edge_needs_no_secret";
     let Some(it) = Fixture::or_skip(test, "clients: [app]").await? else { return Ok(()) };
@@ -207,6 +213,7 @@ async fn standalone_edge_needs_no_secret() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn mcp_client_finds_the_issuer() -> anyhow::Result<()> {
     let name = "auth::introspection::mcp_client_finds_the_issuer";
     let Some(python) = python::or_skip(name, "mcp") else { return Ok(()) };

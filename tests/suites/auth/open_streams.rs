@@ -229,6 +229,7 @@ async fn closed_node_ends_streams_too() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn revocation_at_the_issuer_ends_streams() -> anyhow::Result<()> {
     let name = "auth::open_streams::revocation_at_the_issuer_ends_streams";
     let Some(issuer) = OidcProvider::or_skip(name, NOWHERE).await? else { return Ok(()) };

@@ -50,6 +50,7 @@ impl Site {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn forward_auth_sends_its_token() -> anyhow::Result<()> {
     let site = Site::start().await?;
     let recipes: [(Kind, ConfigureFn); 4] = [
@@ -81,16 +82,18 @@ async fn forward_auth_sends_its_token() -> anyhow::Result<()> {
 #[tokio::test]
 async fn refused_envoy_never_fails_open() -> anyhow::Result<()> {
     let site = Site::start().await?;
-    for binary in envoy::all_or_skip("auth::proxy_tokens::refused_envoy_never_fails_open")? {
-        for is_http in [false, true] {
-            let token = create_token(&site.node, "caller")?;
-            let (grpc, http) = (site.node.decide_addr(), site.node.http_addr());
-            let text = proxy_configs::envoy(grpc, http, site.upstream.address(), is_http)?
-                .replace(PLACEHOLDER, &token.text)
-                .replace("failure_mode_allow: false", "failure_mode_allow: true");
-            let envoy = Envoy::start_text(&binary, &text, &[]).await?;
-            site.expect_closed(envoy.address(), &token).await?;
-        }
+    let Some(binary) = envoy::binary_or_skip("auth::proxy_tokens::refused_envoy_never_fails_open")?
+    else {
+        return Ok(());
+    };
+    for is_http in [false, true] {
+        let token = create_token(&site.node, "caller")?;
+        let (grpc, http) = (site.node.decide_addr(), site.node.http_addr());
+        let text = proxy_configs::envoy(grpc, http, site.upstream.address(), is_http)?
+            .replace(PLACEHOLDER, &token.text)
+            .replace("failure_mode_allow: false", "failure_mode_allow: true");
+        let envoy = Envoy::start_text(&binary, &text, &[]).await?;
+        site.expect_closed(envoy.address(), &token).await?;
     }
     Ok(())
 }

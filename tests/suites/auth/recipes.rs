@@ -244,6 +244,7 @@ async fn recipes_work_at_the_edge() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn recipes_work_behind_nginx() -> anyhow::Result<()> {
     let name = "auth::recipes::recipes_work_behind_nginx";
     let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };

@@ -24,15 +24,13 @@ const ROUTES: &str = "
 
 async fn start_all(name: &str) -> anyhow::Result<Vec<AuthzFixture>> {
     let mut fixtures = Vec::new();
-    for binary in envoy::all_or_skip(name)? {
-        for over_http in [false, true] {
-            let fixture =
-                AuthzFixture::start_with(&binary, ROUTES, LIMITS, |bootstrap, tollgate| {
-                    let http = over_http.then(|| tollgate.http_addr());
-                    bootstrap.ext_authz(ExtAuthz { http, ..ExtAuthz::default() })
-                });
-            fixtures.push(fixture.await?);
-        }
+    let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(fixtures) };
+    for over_http in [false, true] {
+        let fixture = AuthzFixture::start_with(&binary, ROUTES, LIMITS, |bootstrap, tollgate| {
+            let http = over_http.then(|| tollgate.http_addr());
+            bootstrap.ext_authz(ExtAuthz { http, ..ExtAuthz::default() })
+        });
+        fixtures.push(fixture.await?);
     }
     Ok(fixtures)
 }
@@ -75,24 +73,20 @@ async fn tier_and_global_limits_both_apply() -> anyhow::Result<()> {
 #[tokio::test]
 async fn clients_learn_what_they_have_left() -> anyhow::Result<()> {
     let name = "auth::route_limits::clients_learn_what_they_have_left";
-    for binary in envoy::all_or_skip(name)? {
-        let fixture = AuthzFixture::start_with(&binary, ROUTES, LIMITS, |bootstrap, _| bootstrap);
-        let fixture = fixture.await?;
-        let ann = fixture.bearer("ann", &no_claims())?;
-        let upstreams = (HeaderName::from_static("ratelimit"), "\"upstream\";r=7".parse()?);
-        fixture.upstream.set_headers([upstreams].into_iter().collect());
-        let response = fixture.envoy.get("/counted/1", &[("authorization", &ann)]).await?;
-        assert_eq!(response.status, 200);
-        let items = format!("{:?}", Vec::from_iter(response.headers.get_all("ratelimit")));
-        assert!(items.contains("upstream") && items.contains("plan"), "{items}");
-        assert_eq!(response.header("x-ratelimit-limit"), Some("3"), "{response:?}");
-        assert_eq!(response.header("x-ratelimit-remaining"), Some("2"));
-        let policies = response.header("ratelimit-policy").unwrap_or_default();
-        assert!(
-            policies.contains("\"plan\";q=3") && policies.contains("\"all\";q=9"),
-            "{policies}"
-        );
-    }
+    let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
+    let fixture = AuthzFixture::start_with(&binary, ROUTES, LIMITS, |bootstrap, _| bootstrap);
+    let fixture = fixture.await?;
+    let ann = fixture.bearer("ann", &no_claims())?;
+    let upstreams = (HeaderName::from_static("ratelimit"), "\"upstream\";r=7".parse()?);
+    fixture.upstream.set_headers([upstreams].into_iter().collect());
+    let response = fixture.envoy.get("/counted/1", &[("authorization", &ann)]).await?;
+    assert_eq!(response.status, 200);
+    let items = format!("{:?}", Vec::from_iter(response.headers.get_all("ratelimit")));
+    assert!(items.contains("upstream") && items.contains("plan"), "{items}");
+    assert_eq!(response.header("x-ratelimit-limit"), Some("3"), "{response:?}");
+    assert_eq!(response.header("x-ratelimit-remaining"), Some("2"));
+    let policies = response.header("ratelimit-policy").unwrap_or_default();
+    assert!(policies.contains("\"plan\";q=3") && policies.contains("\"all\";q=9"), "{policies}");
     Ok(())
 }
 
@@ -100,21 +94,20 @@ async fn clients_learn_what_they_have_left() -> anyhow::Result<()> {
 async fn failed_attempts_block_the_address() -> anyhow::Result<()> {
     let name = "auth::route_limits::failed_attempts_block_the_address";
     let authorization = format!("{LIMITS}\nauthorization: {{failed_limits: [guesses]}}\n");
-    for binary in envoy::all_or_skip(name)? {
-        let fixture =
-            AuthzFixture::start_with(&binary, "", &authorization, |bootstrap, _| bootstrap).await?;
-        let ann = fixture.bearer("ann", &no_claims())?;
-        let ann = [("authorization", &*ann)];
-        // A missing credential is not a guess.
-        for _ in 0..5 {
-            fixture.expect_refused("/orders/1", &[], 401).await?;
-        }
-        fixture.expect_refused("/orders/1", &[("authorization", "Bearer 1")], 401).await?;
-        fixture.expect_forwarded("/orders/1", &ann).await?;
-        fixture.expect_refused("/orders/1", &[("authorization", "Bearer 2")], 401).await?;
-        let refused = fixture.expect_refused("/orders/1", &ann, 429).await?;
-        assert!(refused.header("retry-after").is_some(), "{refused:?}");
+    let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
+    let fixture =
+        AuthzFixture::start_with(&binary, "", &authorization, |bootstrap, _| bootstrap).await?;
+    let ann = fixture.bearer("ann", &no_claims())?;
+    let ann = [("authorization", &*ann)];
+    // A missing credential is not a guess.
+    for _ in 0..5 {
+        fixture.expect_refused("/orders/1", &[], 401).await?;
     }
+    fixture.expect_refused("/orders/1", &[("authorization", "Bearer 1")], 401).await?;
+    fixture.expect_forwarded("/orders/1", &ann).await?;
+    fixture.expect_refused("/orders/1", &[("authorization", "Bearer 2")], 401).await?;
+    let refused = fixture.expect_refused("/orders/1", &ann, 429).await?;
+    assert!(refused.header("retry-after").is_some(), "{refused:?}");
     Ok(())
 }
 
@@ -122,12 +115,11 @@ async fn failed_attempts_block_the_address() -> anyhow::Result<()> {
 async fn global_limits_apply_before_authentication() -> anyhow::Result<()> {
     let name = "auth::route_limits::global_limits_apply_before_authentication";
     let authorization = format!("{LIMITS}\nauthorization: {{limits: [guesses]}}\n");
-    for binary in envoy::all_or_skip(name)? {
-        let fixture =
-            AuthzFixture::start_with(&binary, "", &authorization, |bootstrap, _| bootstrap).await?;
-        fixture.expect_forwarded("/open/1", &[]).await?;
-        fixture.expect_refused("/closed", &[], 403).await?;
-        fixture.expect_refused("/open/1", &[], 429).await?;
-    }
+    let Some(binary) = envoy::binary_or_skip(name)? else { return Ok(()) };
+    let fixture =
+        AuthzFixture::start_with(&binary, "", &authorization, |bootstrap, _| bootstrap).await?;
+    fixture.expect_forwarded("/open/1", &[]).await?;
+    fixture.expect_refused("/closed", &[], 403).await?;
+    fixture.expect_refused("/open/1", &[], 429).await?;
     Ok(())
 }

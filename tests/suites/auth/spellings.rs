@@ -35,6 +35,7 @@ const ADMIN_MATCHES: [&str; 4] = [
 ];
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn express_admin_needs_the_role() -> anyhow::Result<()> {
     let name = "auth::spellings::express_admin_needs_the_role";
     let Some(modules) = tool::or_skip(name, "TOLLGATE_NODE_MODULES") else { return Ok(()) };
@@ -42,6 +43,7 @@ async fn express_admin_needs_the_role() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn flask_admin_needs_the_role() -> anyhow::Result<()> {
     let name = "auth::spellings::flask_admin_needs_the_role";
     let Some(python) = python::or_skip(name, "flask") else { return Ok(()) };
@@ -49,6 +51,7 @@ async fn flask_admin_needs_the_role() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn go_admin_needs_the_role() -> anyhow::Result<()> {
     let name = "auth::spellings::go_admin_needs_the_role";
     let Some(go) = tool::or_skip(name, "TOLLGATE_GO") else { return Ok(()) };

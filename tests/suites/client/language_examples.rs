@@ -72,6 +72,7 @@ fn expect(printed: &str) -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn python_needs_only_published_protos() -> anyhow::Result<()> {
     let name = "client::language_examples::python_needs_only_published_protos";
     let Some(python) = python::or_skip(name, MODULES) else { return Ok(()) };
@@ -86,6 +87,7 @@ async fn python_needs_only_published_protos() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn go_needs_only_published_protos() -> anyhow::Result<()> {
     let name = "client::language_examples::go_needs_only_published_protos";
     if output(command("go").arg("version")).await.is_err() {

@@ -172,6 +172,7 @@ fn expect_runnable(objects: &[Value], pod: &Value, container: &Value) -> anyhow:
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn every_variant_renders_valid_objects() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("every_variant_renders_valid_objects")? else { return Ok(()) };
     for values in VARIANTS {
@@ -194,6 +195,7 @@ fn every_variant_renders_valid_objects() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn each_selector_matches_one_workload() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("each_selector_matches_one_workload")? else { return Ok(()) };
     let objects = chart.render(VARIANTS[1])?;
@@ -208,6 +210,7 @@ fn each_selector_matches_one_workload() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn only_restart_settings_replace_pods() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("only_restart_settings_replace_pods")? else { return Ok(()) };
     let templates = |values: &str| {
@@ -227,6 +230,7 @@ fn only_restart_settings_replace_pods() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn operator_objects_select_the_services() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("operator_objects_select_the_services")? else {
         return Ok(());
@@ -254,6 +258,7 @@ fn file_hash_metric(objects: &[Value], name: &str) -> anyhow::Result<String> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn helm_test_names_outdated_pods() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("helm_test_names_outdated_pods")? else { return Ok(()) };
     let old = chart.render("edge.enabled=true,files.a=old")?;
@@ -284,6 +289,7 @@ fn helm_test_names_outdated_pods() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn ineffective_values_are_rejected() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("ineffective_values_are_rejected")? else { return Ok(()) };
     for (values, expected) in [
@@ -306,6 +312,7 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("notes_warn_of_values_without_effect")? else { return Ok(()) };
     for (values, expected) in [

@@ -103,6 +103,7 @@ fn manifests_or_skip(name: &str) -> anyhow::Result<Option<Manifests>> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn kubernetes_takes_every_manifest() -> anyhow::Result<()> {
     let name = "deploy::kubernetes::kubernetes_takes_every_manifest";
     let Some(python) = python::or_skip(name, "kubernetes_validate") else { return Ok(()) };

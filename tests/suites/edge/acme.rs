@@ -148,6 +148,7 @@ upstreams: {{nodes: {{endpoints: {nodes:?}, protocol: http2}}}}\nnode: {{data_di
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn one_order_serves_nodes_and_edges() -> anyhow::Result<()> {
     let started = pebble("one_order_serves_nodes_and_edges", NINETY_DAYS, json!({}));
     let Some(pebble) = started.await? else { return Ok(()) };
@@ -182,6 +183,7 @@ async fn one_order_serves_nodes_and_edges() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn certificate_outlasts_the_cluster_secret() -> anyhow::Result<()> {
     let started = pebble("certificate_outlasts_the_cluster_secret", NINETY_DAYS, json!({}));
     let Some(pebble) = started.await? else { return Ok(()) };
@@ -215,6 +217,7 @@ async fn certificate_outlasts_the_cluster_secret() -> anyhow::Result<()> {
 
 /// Each time, the CA has done the work and the leader has not seen the response.
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn killed_leaders_get_one_certificate() -> anyhow::Result<()> {
     let started = pebble("killed_leaders_get_one_certificate", NINETY_DAYS, json!({}));
     let Some(pebble) = started.await? else { return Ok(()) };
@@ -248,6 +251,7 @@ async fn killed_leaders_get_one_certificate() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn renewal_fails_no_request() -> anyhow::Result<()> {
     let Some(pebble) = pebble("renewal_fails_no_request", 60, json!({})).await? else {
         return Ok(());
@@ -319,6 +323,7 @@ fn has_file_with(dir: &Path, bytes: &[u8]) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn a_node_stores_its_keys_sealed() -> anyhow::Result<()> {
     let settings = json!({"externalAccountBindingRequired": true});
     let started = pebble("a_node_stores_its_keys_sealed", NINETY_DAYS, settings);
@@ -341,6 +346,7 @@ async fn a_node_stores_its_keys_sealed() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn a_failing_host_spares_the_others() -> anyhow::Result<()> {
     let started = pebble("a_failing_host_spares_the_others", NINETY_DAYS, json!({}));
     let Some(pebble) = started.await? else { return Ok(()) };
@@ -356,6 +362,7 @@ async fn a_failing_host_spares_the_others() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn retry_after_outlasts_a_restart() -> anyhow::Result<()> {
     let started = pebble("retry_after_outlasts_a_restart", NINETY_DAYS, json!({}));
     let Some(pebble) = started.await? else { return Ok(()) };

@@ -150,6 +150,7 @@ async fn wait_lines(program: &mut Process, lines: usize) -> anyhow::Result<Vec<S
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn websocket_messages_arrive_unchanged() -> anyhow::Result<()> {
     let name = "edge::clients::websocket_messages_arrive_unchanged";
     let Some(fixture) = Fixture::or_skip(name, WEBSOCKET).await? else { return Ok(()) };
@@ -160,6 +161,7 @@ async fn websocket_messages_arrive_unchanged() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn websocket_close_reasons_pass_through() -> anyhow::Result<()> {
     let name = "edge::clients::websocket_close_reasons_pass_through";
     let Some(mut fixture) = Fixture::or_skip(name, WEBSOCKET).await? else { return Ok(()) };
@@ -170,6 +172,7 @@ async fn websocket_close_reasons_pass_through() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn unauthenticated_websocket_never_reaches_server() -> anyhow::Result<()> {
     let name = "edge::clients::unauthenticated_websocket_never_reaches_server";
     let Some(mut fixture) = Fixture::or_skip(name, WEBSOCKET).await? else { return Ok(()) };
@@ -184,6 +187,7 @@ async fn unauthenticated_websocket_never_reaches_server() -> anyhow::Result<()> 
 
 /// A WebSocket may last indefinitely, so shutdown does not wait for it.
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn a_websocket_ends_with_its_node() -> anyhow::Result<()> {
     let name = "edge::clients::a_websocket_ends_with_its_node";
     let Some(mut fixture) = Fixture::or_skip(name, WEBSOCKET).await? else { return Ok(()) };
@@ -199,6 +203,7 @@ async fn a_websocket_ends_with_its_node() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn every_grpc_call_kind_works() -> anyhow::Result<()> {
     let name = "edge::clients::every_grpc_call_kind_works";
     let Some(fixture) = Fixture::or_skip(name, GRPC).await? else { return Ok(()) };
@@ -206,6 +211,7 @@ async fn every_grpc_call_kind_works() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn grpc_goes_through_in_the_clear() -> anyhow::Result<()> {
     let name = "edge::clients::grpc_goes_through_in_the_clear";
     let Some(fixture) = Fixture::or_skip(name, GRPC).await? else { return Ok(()) };
@@ -216,6 +222,7 @@ async fn grpc_goes_through_in_the_clear() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn grpc_metadata_and_identity_pass_through() -> anyhow::Result<()> {
     let name = "edge::clients::grpc_metadata_and_identity_pass_through";
     let Some(fixture) = Fixture::or_skip(name, GRPC).await? else { return Ok(()) };
@@ -224,6 +231,7 @@ async fn grpc_metadata_and_identity_pass_through() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn grpc_cancellation_reaches_the_server() -> anyhow::Result<()> {
     let name = "edge::clients::grpc_cancellation_reaches_the_server";
     let Some(fixture) = Fixture::or_skip(name, GRPC).await? else { return Ok(()) };
@@ -231,6 +239,7 @@ async fn grpc_cancellation_reaches_the_server() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn refused_grpc_call_never_reaches_server() -> anyhow::Result<()> {
     let name = "edge::clients::refused_grpc_call_never_reaches_server";
     let Some(mut fixture) = Fixture::or_skip(name, GRPC).await? else { return Ok(()) };

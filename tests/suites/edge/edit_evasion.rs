@@ -125,6 +125,7 @@ fn source(file: &str) -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn express_reads_the_edited_request() -> anyhow::Result<()> {
     let name = "edge::edit_evasion::express_reads_the_edited_request";
     let Some(modules) = tool::or_skip(name, "TOLLGATE_NODE_MODULES") else { return Ok(()) };
@@ -136,6 +137,7 @@ async fn express_reads_the_edited_request() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn go_reads_the_edited_request() -> anyhow::Result<()> {
     let name = "edge::edit_evasion::go_reads_the_edited_request";
     let Some(go) = tool::or_skip(name, "TOLLGATE_GO") else { return Ok(()) };
@@ -150,6 +152,7 @@ async fn go_reads_the_edited_request() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn python_reads_the_edited_request() -> anyhow::Result<()> {
     let name = "edge::edit_evasion::python_reads_the_edited_request";
     let Some(python) = python::or_skip(name, "werkzeug") else { return Ok(()) };

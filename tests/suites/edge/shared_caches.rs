@@ -118,6 +118,7 @@ location / {{ proxy_pass http://{edge}; proxy_cache shared; add_header x-cache $
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn nginx_shares_only_shared_responses() -> anyhow::Result<()> {
     let name = "edge::shared_caches::nginx_shares_only_shared_responses";
     let Some(program) = Kind::Nginx.or_skip(name) else { return Ok(()) };

@@ -61,6 +61,7 @@ fn every_alert_has_cases_and_runbook() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn alerts_fire_and_stay_silent() -> anyhow::Result<()> {
     let Some(promtool) =
         tool::or_skip("telemetry::prometheus::alerts_fire_and_stay_silent", "TOLLGATE_PROMTOOL")
@@ -148,6 +149,7 @@ async fn send_traffic(observed: &ObservedCluster, round: u32) -> anyhow::Result<
 }
 
 #[tokio::test]
+#[ignore = "`cargo xtask interop` runs it"]
 async fn every_expression_returns_live_data() -> anyhow::Result<()> {
     let name = "telemetry::prometheus::every_expression_returns_live_data";
     let tools = ["TOLLGATE_PROMETHEUS", "TOLLGATE_PROMTOOL", "TOLLGATE_PEBBLE"]

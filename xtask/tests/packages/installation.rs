@@ -23,6 +23,7 @@ const LOGIN_CHECK: &str =
 
 /// One test for all formats, so that the binary is packaged only once.
 #[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn installed_packages_enforce_limits() -> Result<()> {
     let name = "installed_packages_enforce_limits";
     let Some(binary) = std::env::var_os("TOLLGATE_BIN") else {
