@@ -3,6 +3,7 @@
 //! Children inherit stdin, stdout and stderr unless their output is captured.
 
 use std::ffi::OsStr;
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -14,9 +15,23 @@ use anyhow::{Context as _, Result, anyhow, bail};
 /// Bytes of output that are passed on at a time.
 const BUFFER_BYTES: usize = 16 << 10;
 
+const INCREMENTAL: &str = "CARGO_PROFILE_DEV_INCREMENTAL";
+
 /// The cargo that runs us, so that nested calls use the same toolchain.
 pub(crate) fn cargo() -> Command {
-    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    if std::env::var_os(INCREMENTAL).is_none() && !has_incremental_state() {
+        cargo.env(INCREMENTAL, "false");
+    }
+    cargo
+}
+
+/// Incremental state slows a first build and takes gigabytes. It pays only for someone who edits
+/// the code, and whose own calls of cargo have left some.
+fn has_incremental_state() -> bool {
+    let Ok(xtask) = std::env::current_exe() else { return true };
+    let Ok(crates) = fs::read_dir(xtask.with_file_name("incremental")) else { return false };
+    crates.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with("tollgate"))
 }
 
 /// The compiler that it uses.
