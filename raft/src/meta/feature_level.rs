@@ -50,7 +50,7 @@ pub(crate) const LEVEL_OF_CHANGE_SENDERS: u32 = 5;
 pub const LEVEL_OF_LEASES: u32 = 6;
 
 /// The first level at which a group may use the capacity that the others leave free.
-pub(crate) const LEVEL_OF_RESIZING: u32 = 7;
+pub const LEVEL_OF_RESIZING: u32 = 7;
 
 /// The first level at which a renewal names its holder's round trip, which extends the lease's
 /// term.

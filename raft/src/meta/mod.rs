@@ -26,13 +26,7 @@ use crate::types::NodeId;
 
 pub(crate) use chunks::{MetaAssembler, MetaChunks};
 pub use cluster_id::ClusterId;
-pub use feature_level::{
-    LEVEL_MAX, LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BILLS, LEVEL_OF_BLOCKS, LEVEL_OF_BOOKS,
-    LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS,
-    LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS,
-    LEVEL_OF_REPLICAS, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_SPARE_RECORDS,
-};
-pub(crate) use feature_level::{LEVEL_OF_CHANGE_SENDERS, LEVEL_OF_RESIZING, LEVEL_OF_WEIGHTS};
+pub use feature_level::*;
 pub use layout::{Layout, Names, Placement};
 pub(crate) use planner::{Health, Observed, next_layout};
 pub use records::{RECORDS_BYTES_MAX, RECORDS_MAX, RECORDS_SPARE, Record, Records};
@@ -186,11 +180,12 @@ impl MetaState {
     }
 
     /// Applies one entry. Only writes get a response. A malformed entry, a second bootstrap, a
-    /// conflicting join, or a write below the records feature level is a no-op on every node.
+    /// conflicting join, or an entry above the feature level is a no-op on every node.
     pub fn apply(&mut self, entry: &[u8]) -> ApplyResult {
         self.applied += 1;
         let kind = message::MetaEntry::decode(entry).ok().and_then(|entry| entry.kind);
-        let changed = match (&self.spec, kind) {
+        let level = self.spec.as_ref().map_or(LEVEL_MIN, |spec| spec.level());
+        let changed = match (&self.spec, kind.filter(|kind| required_level(kind) <= level)) {
             (None, Some(Kind::Bootstrap(spec))) => {
                 let spec = ClusterSpec::from_message(spec).ok();
                 self.initial_members =
@@ -203,9 +198,7 @@ impl MetaState {
             (Some(spec), Some(Kind::Removed(name))) => spec.without_member(&name),
             (Some(spec), Some(Kind::LevelRaised(level))) => spec.with_level(level),
             (Some(spec), Some(Kind::Reconfigured(change))) => spec.reconfigured(change),
-            (Some(spec), Some(Kind::Writes(writes))) if spec.level() >= LEVEL_OF_RECORDS => {
-                return self.write(writes);
-            }
+            (Some(_), Some(Kind::Writes(writes))) => return self.write(writes, level),
             _ => None,
         };
         if let Some(spec) = changed {
@@ -214,9 +207,8 @@ impl MetaState {
         ApplyResult::default()
     }
 
-    fn write(&mut self, writes: message::Writes) -> ApplyResult {
+    fn write(&mut self, writes: message::Writes, level: u32) -> ApplyResult {
         let Some(writes) = parse_writes(writes) else { return ApplyResult::default() };
-        let level = self.spec.as_ref().map_or(0, |spec| spec.level());
         let written = self.records.write(&writes, level >= LEVEL_OF_SPARE_RECORDS);
         let response = write::encode_result(written);
         ApplyResult { response, written: written.ok().map(|_| writes) }
@@ -255,6 +247,17 @@ impl MetaState {
             },
             records,
         ))
+    }
+}
+
+/// The level below which all members ignore an entry, because the older ones cannot read it.
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+const fn required_level(kind: &Kind) -> u32 {
+    match kind {
+        Kind::Bootstrap(_) | Kind::LevelRaised(_) => LEVEL_MIN,
+        Kind::Joined(_) | Kind::Invited(_) | Kind::Removed(_) => LEVEL_MIN,
+        Kind::Writes(_) => LEVEL_OF_RECORDS,
+        Kind::Reconfigured(_) => LEVEL_OF_REPLICAS,
     }
 }
 

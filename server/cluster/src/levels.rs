@@ -1,48 +1,69 @@
 //! Fits commands to a cluster whose feature level is below this version's.
+//!
+//! Every match is exhaustive, so a new command, action or algorithm needs a level to compile.
 
-use tollgate_core::command::{AccountAction, Call, ChargeOp, Command};
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use tollgate_core::command::{AccountAction, Call, ChargeOp, Command, HoldAction};
 use tollgate_core::key::KeySecret;
-use tollgate_core::limit::{ColdStartMode, Excess, NAMED_DOMAIN, Quota, QuotaSource};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Excess, NAMED_DOMAIN, Quota, QuotaSource};
 use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_raft::meta::{
     LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BILLS, LEVEL_OF_BLOCKS, LEVEL_OF_BOOKS,
     LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS,
-    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_ROUND_TRIPS,
+    LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RESIZING,
+    LEVEL_OF_ROUND_TRIPS,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
 /// count in 30 days, as in the earlier versions.
 fn required(command: &Command) -> u32 {
-    let of_op = |op: &ChargeOp| match op.quota {
-        quota if quota.is_long_term() && Label::domain_of(&op.text) == NAMED_DOMAIN => {
+    let of_op = |op: &ChargeOp| match op.quota.algorithm {
+        _ if op.quota.is_long_term() && Label::domain_of(&op.text) == NAMED_DOMAIN => {
             LEVEL_OF_CUSTOMERS
         }
-        quota if quota.is_concurrent() => LEVEL_OF_ADMISSIONS,
-        _ => LEVEL_MIN,
-    };
-    let level = match command {
-        Command::UpdateAccounts { updates }
-            if updates.iter().any(|it| matches!(it.action, AccountAction::Redate(_))) =>
-        {
-            Some(LEVEL_OF_CLOCK_REPAIRS)
+        Algorithm::Concurrent => LEVEL_OF_ADMISSIONS,
+        Algorithm::FixedWindow | Algorithm::SlidingWindow | Algorithm::TokenBucket { .. } => {
+            LEVEL_MIN
         }
-        Command::TopUp { .. } | Command::UpdateAccounts { .. } => Some(LEVEL_OF_CUSTOMERS),
-        Command::UpdateHolds { .. } | Command::Extend { .. } => Some(LEVEL_OF_ADMISSIONS),
-        Command::Admit { holds, charges, .. } => holds
-            .iter()
-            .map(|hold| &hold.op)
-            .chain(charges)
-            .map(of_op)
-            .max()
-            .max(Some(LEVEL_OF_ADMISSIONS)),
-        Command::Hold { holds, .. } => holds.iter().map(|hold| of_op(&hold.op)).max(),
-        Command::Renew { leases } => leases.iter().map(|lease| of_op(&lease.op)).max(),
+    };
+    let of_hold = |action: &HoldAction| match action {
+        HoldAction::Renew(_) | HoldAction::Settle(_) | HoldAction::Cancel => LEVEL_OF_ADMISSIONS,
+    };
+    let of_account = |action: &AccountAction| match action {
+        AccountAction::Acknowledge(_) | AccountAction::Delete => LEVEL_OF_CUSTOMERS,
+        AccountAction::Redate(_) => LEVEL_OF_CLOCK_REPAIRS,
+    };
+    match command {
         Command::Charge { charges, .. } | Command::Preview { charges, .. } => {
-            charges.iter().map(of_op).max()
+            charges.iter().map(of_op).fold(LEVEL_MIN, u32::max)
         }
-        _ => None,
-    };
-    level.unwrap_or(LEVEL_MIN)
+        Command::Hold { holds, .. } => {
+            holds.iter().map(|it| of_op(&it.op)).fold(LEVEL_MIN, u32::max)
+        }
+        Command::Renew { leases } => {
+            leases.iter().map(|it| of_op(&it.op)).fold(LEVEL_OF_LEASES, u32::max)
+        }
+        Command::Admit { holds, charges, .. } => {
+            let ops = holds.iter().map(|hold| &hold.op).chain(charges);
+            ops.map(of_op).fold(LEVEL_OF_ADMISSIONS, u32::max)
+        }
+        Command::UpdateHolds { updates } => {
+            updates.iter().map(|it| of_hold(&it.action)).fold(LEVEL_OF_ADMISSIONS, u32::max)
+        }
+        Command::UpdateAccounts { updates } => {
+            updates.iter().map(|it| of_account(&it.action)).fold(LEVEL_OF_CUSTOMERS, u32::max)
+        }
+        Command::RollBack { .. } | Command::Penalize { .. } | Command::Reset { .. } => LEVEL_MIN,
+        Command::Describe { .. } | Command::Settle { .. } | Command::Release { .. } => LEVEL_MIN,
+        Command::SetBounds(_) | Command::Tick => LEVEL_MIN,
+        Command::Resize { .. } => LEVEL_OF_RESIZING,
+        Command::Extend { .. } => LEVEL_OF_ADMISSIONS,
+        Command::TopUp { .. } => LEVEL_OF_CUSTOMERS,
+        Command::SetClock => LEVEL_OF_CLOCK_REPAIRS,
+        Command::Undo { .. } | Command::Claim | Command::Forget => LEVEL_OF_DECISIONS,
+        Command::Void { .. } => LEVEL_OF_BILLS,
+    }
 }
 
 /// Makes a call readable at an older feature level, and returns whether that is possible.
@@ -112,7 +133,11 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         }
         Command::Settle { quotas, .. } => quotas.iter_mut().for_each(|(_, quota)| change(quota)),
         Command::TopUp { op, .. } => narrow(&mut op.quota),
-        _ => {}
+        // These carry no quota.
+        Command::Describe { .. } | Command::Release { .. } | Command::Extend { .. } => {}
+        Command::UpdateHolds { .. } | Command::UpdateAccounts { .. } | Command::Reset { .. } => {}
+        Command::Void { .. } | Command::Claim | Command::Forget => {}
+        Command::SetBounds(_) | Command::Resize { .. } | Command::Tick | Command::SetClock => {}
     }
 }
 
