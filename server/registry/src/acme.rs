@@ -6,21 +6,20 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::watch;
 use tollgate_proto::records::AcmeState;
-use tollgate_raft::meta::{Precondition, RecordWrite, VALUE_BYTES_MAX};
+use tollgate_raft::meta::VALUE_BYTES_MAX;
 use tollgate_raft::node::WriteError;
 
 use super::Registry;
-use super::clients::expecting;
-use super::record_key::{self, RecordKind};
-use super::store::deletion;
+use crate::table::deletion;
+use crate::tables::ACME_PARTS;
 
 impl Registry {
     /// The stored state, and its revision; zero if there is none.
     pub fn acme_state(&self) -> (AcmeState, u64) {
         let records = self.records();
-        let parts = records.with_prefix(RecordKind::Acme.prefix());
+        let parts = ACME_PARTS.records(&records, &[]);
         let encoded: Vec<u8> = parts.flat_map(|part| part.value().iter().copied()).collect();
-        let revision = records.get(&record_key::acme(0)).map_or(0, |first| first.revision());
+        let revision = ACME_PARTS.read(&records, &[0, 0]).map_or(0, |it| it.record.revision());
         (AcmeState::decode(&*encoded).unwrap_or_default(), revision)
     }
 
@@ -31,13 +30,12 @@ impl Registry {
         let parts = encoded.chunks(VALUE_BYTES_MAX).chain(encoded.is_empty().then_some(&[][..]));
         let mut writes: Vec<_> = (0..=u16::MAX)
             .zip(parts)
-            .map(|(index, part)| RecordWrite {
-                key: record_key::acme(index),
-                value: Some(Bytes::copy_from_slice(part)),
-                precondition: if index == 0 { expecting(revision) } else { Precondition::Any },
+            .map(|(index, part)| match index {
+                0 => ACME_PARTS.compare_and_swap(&[0, 0], revision, Some(&part.to_vec())),
+                _ => ACME_PARTS.put(&index.to_be_bytes(), &part.to_vec()),
             })
             .collect();
-        let surplus = records.with_prefix(RecordKind::Acme.prefix()).skip(writes.len());
+        let surplus = ACME_PARTS.records(&records, &[]).skip(writes.len());
         writes.extend(surplus.map(|part| deletion(part.key())));
         self.try_write(writes).await
     }
@@ -49,7 +47,7 @@ impl Registry {
 
     /// Tells the subscribers if the stored state has changed.
     pub fn publish_acme(&self) {
-        if self.index.count(RecordKind::Acme) > 0 {
+        if ACME_PARTS.count(self) > 0 {
             self.set_acme(self.acme_state().0);
         }
     }
@@ -58,12 +56,12 @@ impl Registry {
     pub fn acme_record(&self) -> Option<(Bytes, Bytes)> {
         let (state, revision) = self.acme_state();
         let value = AcmeState { account: None, ..state }.encode_to_vec();
-        (revision > 0).then(|| (Bytes::from_static(RecordKind::Acme.prefix()), value.into()))
+        (revision > 0).then(|| (ACME_PARTS.key(&[]), value.into()))
     }
 
     /// Takes a record from a node, if it is that of [`Self::acme_record`].
     pub fn receive_acme(&self, key: &[u8], value: &[u8]) {
-        if key == RecordKind::Acme.prefix()
+        if key == [ACME_PARTS.prefix]
             && let Ok(state) = AcmeState::decode(value)
         {
             self.set_acme(state);

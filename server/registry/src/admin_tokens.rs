@@ -1,13 +1,11 @@
 //! Stores admin API tokens and their revocations. [`crate::access`] interprets them.
 
-use prost::Message as _;
 use tollgate_proto::records::AdminToken;
-use tollgate_raft::meta::{Precondition, RecordWrite, WRITES_MAX};
+use tollgate_raft::meta::{RecordWrite, WRITES_MAX};
 use tollgate_raft::node::WriteError;
 
 use super::Registry;
-use super::record_key::{self, RecordKind};
-use super::store::deletion_of;
+use crate::tables::ADMIN_TOKENS;
 
 /// A change of a token's record.
 pub(crate) enum AdminTokenWrite {
@@ -22,18 +20,15 @@ pub(crate) enum AdminTokenWrite {
 impl Registry {
     /// The token with this ID.
     pub(crate) fn admin_token(&self, id: &str) -> Option<AdminToken> {
-        AdminToken::decode(self.index.find(&record_key::admin_token(id))?.value()).ok()
+        Some(ADMIN_TOKENS.get(self, id.as_bytes())?.value)
     }
 
     /// All tokens, with their IDs.
     pub(crate) fn admin_tokens(&self) -> Vec<(String, AdminToken)> {
         let records = self.records();
-        let all = records.with_prefix(RecordKind::AdminToken.prefix());
-        let read = all.filter_map(|record| {
-            let id = std::str::from_utf8(record.key().get(1..)?).ok()?;
-            Some((id.to_owned(), AdminToken::decode(record.value()).ok()?))
-        });
-        read.collect()
+        let rows = ADMIN_TOKENS.rows(&records, None);
+        rows.filter_map(|row| Some((str::from_utf8(row.id()).ok()?.to_owned(), row.value)))
+            .collect()
     }
 
     /// Applies changes by token ID. Those that conflict with a concurrent write are left for a
@@ -51,17 +46,13 @@ impl Registry {
     }
 
     fn admin_token_write(&self, id: &str, change: &AdminTokenWrite) -> Option<RecordWrite> {
-        let key = record_key::admin_token(id);
-        let (token, precondition) = match change {
-            AdminTokenWrite::Create(token) => (token, Precondition::Absent),
-            AdminTokenWrite::Revoke(token) => (token, Precondition::Any),
-            AdminTokenWrite::Delete(existing) => {
-                let record = self.index.find(&key)?;
-                let is_same =
-                    AdminToken::decode(record.value()).is_ok_and(|found| found == *existing);
-                return is_same.then(|| deletion_of(&record));
+        let id = id.as_bytes();
+        Some(match change {
+            AdminTokenWrite::Create(token) => ADMIN_TOKENS.compare_and_swap(id, 0, Some(token)),
+            AdminTokenWrite::Revoke(token) => ADMIN_TOKENS.put(id, token),
+            AdminTokenWrite::Delete(token) => {
+                ADMIN_TOKENS.get(self, id).filter(|row| row.value == *token)?.deletion()
             }
-        };
-        Some(RecordWrite { key, value: Some(token.encode_to_vec().into()), precondition })
+        })
     }
 }

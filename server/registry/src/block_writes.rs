@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 
 use tollgate_core::time::Wall;
-use tollgate_raft::meta::{Precondition, RecordWrite};
 use tollgate_raft::node::WriteError;
 
 use crate::Registry;
 use crate::blocks::{Block, BlockId};
-use crate::record_key;
-use crate::store::{deletion, deletion_of};
+use crate::tables::BLOCKS;
 
 /// Blocks at once. Every node and agent holds all of them, at about 250 bytes each.
 pub const BLOCKS_MAX: usize = if cfg!(test) { 50_000 } else { 500_000 };
@@ -49,11 +47,7 @@ impl Registry {
             if let Some(earlier) = self.blocks().find(id).filter(|it| it.is_active(now)) {
                 block.scope.extend(&earlier.scope);
             }
-            RecordWrite {
-                key: record_key::block(&id.0),
-                value: Some(block.encode().into()),
-                precondition: Precondition::Any,
-            }
+            BLOCKS.put(&id.0, &block)
         };
         self.write(by_id.into_iter().map(write).collect()).await?;
         Ok(())
@@ -64,7 +58,7 @@ impl Registry {
     /// # Errors
     /// [`WriteError`].
     pub async fn unblock(&self, ids: &[BlockId]) -> Result<(), WriteError> {
-        let writes = ids.iter().map(|id| deletion(&record_key::block(&id.0))).collect();
+        let writes = ids.iter().map(|id| BLOCKS.delete(&id.0)).collect();
         self.write(writes).await.map(drop)
     }
 
@@ -75,11 +69,10 @@ impl Registry {
             |block: &Block| block.until.is_some_and(|until| has_passed(block.created, until));
         let ended = self.blocks().list(None, SWEEP_MAX, is_over);
         let records = self.records();
-        let stored =
-            ended.iter().filter_map(|it| records.get(&record_key::block(&it.target.id().0)));
+        let stored = ended.iter().filter_map(|it| BLOCKS.read(&records, &it.target.id().0));
         // The record may be newer than the table was.
-        let has_ended = |value: &[u8]| Block::decode(value).is_some_and(|it| is_over(&it));
-        let writes: Vec<_> = stored.filter(|it| has_ended(it.value())).map(deletion_of).collect();
+        let writes: Vec<_> =
+            stored.filter(|it| is_over(&it.value)).map(|it| it.deletion()).collect();
         if !writes.is_empty() {
             let _ = self.write(writes).await;
         }

@@ -7,16 +7,15 @@ use prost::Message as _;
 use tollgate_auth::{Aliases, Client, ClientStore};
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{Precondition, Record, RecordWrite, VALUE_BYTES_MAX};
+use tollgate_raft::meta::{RecordWrite, VALUE_BYTES_MAX};
 use tollgate_raft::node::WriteError;
 
 use crate::Registry;
 use crate::access::Actor;
 use crate::audit::Action;
-use crate::codec::{self, from_seconds, seconds};
+use crate::codec::{from_seconds, seconds};
 use crate::keys::ATTEMPTS;
-use crate::record_key::{self, RecordKind};
-use crate::store::deletion;
+use crate::tables::{CLIENTS, TRAILS};
 
 /// The longest name of a client that has a record.
 pub const CLIENT_BYTES_MAX: usize = 128;
@@ -56,20 +55,19 @@ impl Registry {
     pub fn has_clients(&self) -> bool {
         match &self.record_cache {
             None => self.index.has_clients.load(Ordering::Relaxed),
-            Some(cache) => cache.may_have(RecordKind::Client),
+            Some(cache) => cache.may_have(CLIENTS.prefix),
         }
     }
 
     /// A client with the revision of its record.
     pub fn get_client(&self, name: &str) -> Option<(Client, u64)> {
-        let record = self.index.find(&record_key::client(name))?;
-        let client = codec::decode_client(name, record.value());
-        Some((self.respell_client(client, Aliases::current), record.revision()))
+        let row = CLIENTS.get(self, name.as_bytes())?;
+        Some((self.respell_client(row.value, Aliases::current), row.record.revision()))
     }
 
     /// The number of clients that have a record.
     pub fn client_count(&self) -> usize {
-        self.index.count(RecordKind::Client)
+        CLIENTS.count(self)
     }
 
     /// Up to `count` matching clients after `after` in the order of their names, and whether there
@@ -80,18 +78,9 @@ impl Registry {
         count: usize,
         filter: impl Fn(&Client) -> bool,
     ) -> (Vec<Client>, bool) {
-        let (records, first) = (self.records(), record_key::client(after.unwrap_or_default()));
-        let names = records.starting_at(&first).map_while(|record| {
-            let name = record.key().strip_prefix(RecordKind::Client.prefix())?;
-            Some((std::str::from_utf8(name).ok()?, record))
-        });
-        let rest = names.filter(|(name, _)| Some(*name) != after);
-        let all = rest.map(|(name, record)| codec::decode_client(name, record.value()));
-        let all = all.map(|client| self.respell_client(client, Aliases::current));
-        let mut clients: Vec<_> = all.filter(filter).take(count.saturating_add(1)).collect();
-        let has_more = clients.len() > count;
-        clients.truncate(count);
-        (clients, has_more)
+        CLIENTS.page(self, after.map(str::as_bytes), count, &|row| {
+            Some(self.respell_client(row.value, Aliases::current)).filter(&filter)
+        })
     }
 
     /// Stores a client and extends its trail, if the record still has this revision, which is zero
@@ -109,8 +98,7 @@ impl Registry {
             self.check_capacity(2)?;
         }
         let client = &self.respell_client(client.clone(), Aliases::stored);
-        let (key, value) = (record_key::client(&client.name), codec::encode_client(client).into());
-        let record = RecordWrite { key, value: Some(value), precondition: expecting(revision) };
+        let record = CLIENTS.compare_and_swap(client.name.as_bytes(), revision, Some(client));
         self.try_write(vec![record, self.extend_trail(&client.name, entry)]).await
     }
 
@@ -119,18 +107,15 @@ impl Registry {
     /// # Errors
     /// [`WriteError`].
     pub async fn delete_client(&self, name: &str, revision: u64) -> Result<bool, WriteError> {
-        let record = RecordWrite {
-            precondition: expecting(revision),
-            ..deletion(&record_key::client(name))
-        };
-        self.try_write(vec![record, deletion(&record_key::trail(name))]).await
+        let id = name.as_bytes();
+        self.try_write(vec![CLIENTS.compare_and_swap(id, revision, None), TRAILS.delete(id)]).await
     }
 
     /// Adds an event to the trail of a client that has a record. The log has the event in any case,
     /// so a failure is ignored.
     pub async fn note_in_trail(&self, name: &str, entry: &TrailEntry) {
         for _ in 0..ATTEMPTS {
-            let has_trail = self.index.find(&record_key::trail(name)).is_some();
+            let has_trail = TRAILS.get(self, name.as_bytes()).is_some();
             if !has_trail || self.try_write(vec![self.extend_trail(name, entry)]).await != Ok(false)
             {
                 return;
@@ -146,24 +131,20 @@ impl Registry {
             action,
             detail,
         };
-        decode_trail(self.index.find(&record_key::trail(name)).as_ref())
-            .entries
-            .into_iter()
-            .map(read)
-            .collect()
+        let entries = TRAILS.get(self, name.as_bytes()).map(|row| row.value.entries);
+        entries.unwrap_or_default().into_iter().map(read).collect()
     }
 
     fn extend_trail(&self, name: &str, entry: &TrailEntry) -> RecordWrite {
-        let key = record_key::trail(name);
-        let stored = self.index.find(&key);
-        let (mut trail, TrailEntry { at, who, action, detail }) =
-            (decode_trail(stored.as_ref()), entry.clone());
+        let stored =
+            TRAILS.get(self, name.as_bytes()).map(|row| (row.value, row.record.revision()));
+        let (mut trail, revision) = stored.unwrap_or_default();
+        let TrailEntry { at, who, action, detail } = entry.clone();
         trail.entries.push(message::TrailEntry { at: seconds(at), who, action, detail });
         while trail.encoded_len() > VALUE_BYTES_MAX {
             trail.entries.remove(0);
         }
-        let precondition = expecting(stored.map_or(0, |record| record.revision()));
-        RecordWrite { key, value: Some(trail.encode_to_vec().into()), precondition }
+        TRAILS.compare_and_swap(name.as_bytes(), revision, Some(&trail))
     }
 }
 
@@ -173,7 +154,7 @@ impl ClientStore for Registry {
             return None;
         }
         // Every request asks, so the key is built without an allocation.
-        let mut key = [RecordKind::Client.prefix()[0]; 1 + CLIENT_BYTES_MAX];
+        let mut key = [CLIENTS.prefix; 1 + CLIENT_BYTES_MAX];
         key.get_mut(1..=name.len())?.copy_from_slice(name.as_bytes());
         let record = self.find_record(key.get(..=name.len())?)?;
         self.client_cache.cached(name, &record).or_else(|| {
@@ -181,13 +162,4 @@ impl ClientStore for Registry {
             self.client_cache.read(name, &record)
         })
     }
-}
-
-fn decode_trail(record: Option<&Record>) -> message::Trail {
-    record.and_then(|record| message::Trail::decode(record.value()).ok()).unwrap_or_default()
-}
-
-/// The precondition for a record that was read at this revision, or was absent at zero.
-pub(super) const fn expecting(revision: u64) -> Precondition {
-    if revision == 0 { Precondition::Absent } else { Precondition::Revision(revision) }
 }

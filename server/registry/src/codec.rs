@@ -1,14 +1,52 @@
-//! Encodes and decodes the records of API keys and clients.
+//! Encodes and decodes the values of records.
 
 use std::time::Duration;
 
-use prost::Message as _;
+use prost::Message;
 use tollgate_auth::{
     ApiKey, Client, KeyQuota, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash,
 };
 use tollgate_core::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
 use tollgate_proto::large;
 use tollgate_proto::records as message;
+
+/// Converts between a table's values and their stored bytes.
+pub(super) struct Codec<T> {
+    pub(super) encode: fn(&T) -> Vec<u8>,
+    pub(super) decode: fn(id: &[u8], value: &[u8]) -> Option<T>,
+}
+
+pub(super) const BYTES: Codec<Vec<u8>> =
+    Codec { encode: Vec::clone, decode: |_, value| Some(value.to_vec()) };
+
+pub(super) const API_KEY: Codec<ApiKey> =
+    Codec { encode: encode_key, decode: |id, value| decode_key(str::from_utf8(id).ok()?, value) };
+
+pub(super) const CLIENT: Codec<Client> = Codec {
+    encode: encode_client,
+    decode: |id, value| Some(decode_client(str::from_utf8(id).ok()?, value)),
+};
+
+/// The codec of a Protobuf message. A corrupt record reads as absent.
+pub(super) const fn strict<T: Message + Default>() -> Codec<T> {
+    Codec { encode: T::encode_to_vec, decode: |_, value| T::decode(value).ok() }
+}
+
+/// Like [`strict`], but a corrupt record reads as empty, so that it can be replaced or swept.
+pub(super) const fn lenient<T: Message + Default>() -> Codec<T> {
+    Codec {
+        encode: T::encode_to_vec,
+        decode: |_, value| Some(T::decode(value).unwrap_or_default()),
+    }
+}
+
+/// The ID of an imported key's lookup record.
+pub(super) fn imported_id(sealed: &SecretHash) -> [u8; 36] {
+    let mut id = [0; 36];
+    id[..4].copy_from_slice(&sealed.pepper.0.to_be_bytes());
+    id[4..].copy_from_slice(sealed.digest());
+    id
+}
 
 /// A moment of whole seconds.
 pub(super) const fn from_seconds(seconds: u64) -> Wall {
@@ -29,7 +67,7 @@ fn texts(texts: Vec<String>) -> Vec<Box<str>> {
 }
 
 /// The value of a key's record.
-pub(super) fn encode_key(key: &ApiKey) -> Vec<u8> {
+fn encode_key(key: &ApiKey) -> Vec<u8> {
     let optional = |text: &Option<Box<str>>| text.as_deref().unwrap_or_default().to_owned();
     let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.to_string()).collect();
     let secret = |secret: &KeySecret| message::Secret {
@@ -94,7 +132,7 @@ pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
 }
 
 /// The value of a client's record.
-pub(super) fn encode_client(client: &Client) -> Vec<u8> {
+fn encode_client(client: &Client) -> Vec<u8> {
     message::Client {
         tier: client.tier.as_deref().unwrap_or_default().to_owned(),
         quotas: client.quotas.iter().map(encode_quota).collect(),

@@ -5,11 +5,11 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tollgate_raft::meta::{Precondition, RecordWrite};
+use tollgate_raft::meta::RecordWrite;
 use tollgate_raft::node::WriteError;
 
-use crate::record_key::{self, RecordKind};
-use crate::store::deletion;
+use crate::table::deletion;
+use crate::tables::ENDED_ROLLOUTS;
 use crate::{Registry, RolloutRecord};
 
 /// Ends that wait at once. Further ones are not recorded.
@@ -32,15 +32,13 @@ impl Registry {
 
     /// The ends that are not acknowledged.
     pub fn ended_rollouts(&self) -> Vec<EndedRollout> {
-        if self.index.count(RecordKind::EndedRollout) == 0 {
+        if ENDED_ROLLOUTS.count(self) == 0 {
             return Vec::new();
         }
         let records = self.records();
-        let ended = records.with_prefix(RecordKind::EndedRollout.prefix()).filter_map(|record| {
-            let name = record.key().get(1..)?.split(|byte| *byte == 0).next()?;
-            let own_key = record_key::rollout(std::str::from_utf8(name).ok()?);
-            let rollout = RolloutRecord::read(&own_key, record.value(), record.revision())?;
-            Some(EndedRollout { key: Bytes::copy_from_slice(record.key()), rollout })
+        let ended = ENDED_ROLLOUTS.rows(&records, None).filter_map(|row| {
+            let rollout = RolloutRecord::from_row(&row)?;
+            Some(EndedRollout { key: Bytes::copy_from_slice(row.record.key()), rollout })
         });
         ended.collect()
     }
@@ -53,24 +51,16 @@ impl Registry {
         self.write(vec![deletion(key)]).await.map(drop)
     }
 
-    /// The record of an end, if `write` stores one that a webhook wants.
-    pub(super) fn record_end(
-        &self,
-        next: &RolloutRecord,
-        write: &RecordWrite,
-    ) -> Option<RecordWrite> {
+    /// The record of an end, if `next` is one that a webhook wants.
+    pub(super) fn record_end(&self, next: &RolloutRecord) -> Option<RecordWrite> {
         let was_in = self.rollout(&next.name).map(|stored| stored.state.phase);
         let is_wanted = self.reports_ended_rollouts.load(Ordering::Relaxed)
             && next.is_finished()
             && !next.owners.is_reset
             && was_in != Some(next.state.phase)
-            && self.has_level_11()
-            && self.index.count(RecordKind::EndedRollout) < ENDED_MAX;
-        let key = record_key::ended_rollout(&next.name, next.state.epoch);
-        is_wanted.then(|| RecordWrite {
-            key,
-            value: write.value.clone(),
-            precondition: Precondition::Any,
-        })
+            && self.level() >= ENDED_ROLLOUTS.level
+            && ENDED_ROLLOUTS.count(self) < ENDED_MAX;
+        let id = [next.name.as_bytes(), &next.state.epoch.to_be_bytes()].join(&0);
+        is_wanted.then(|| ENDED_ROLLOUTS.put(&id, &next.to_message()))
     }
 }

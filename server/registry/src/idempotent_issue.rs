@@ -6,18 +6,16 @@
 
 use std::time::Duration;
 
-use aws_lc_rs::digest::{SHA256, digest};
-use prost::Message as _;
+use aws_lc_rs::digest::{Digest, SHA256, digest};
 use tollgate_auth::minted::{self, MintedToken};
 use tollgate_auth::{ApiKey, KeyStatus, SecretHash};
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
 use tollgate_proto::records::IssueReceipt;
-use tollgate_raft::meta::{Precondition, Record, RecordWrite};
+use tollgate_raft::meta::RecordWrite;
 
-use crate::record_key::{self, RecordKind};
-use crate::store::deletion_of;
-use crate::{IssuedKey, KeyError, Registry, codec};
+use crate::tables::{API_KEYS, RECEIPTS};
+use crate::{IssuedKey, KeyError, Registry, Row, codec};
 
 /// The least time for which a receipt is kept: far longer than payment providers retry a webhook.
 const KEPT_MIN: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -67,11 +65,11 @@ impl IdempotentIssue {
             salt: self.salt.to_vec(),
             created: codec::seconds(now),
         };
-        RecordWrite {
-            key: record_key::issue_receipt(&self.idempotency_key),
-            value: Some(receipt.encode_to_vec().into()),
-            precondition: Precondition::Absent,
-        }
+        RECEIPTS.compare_and_swap(self.receipt_id().as_ref(), 0, Some(&receipt))
+    }
+
+    fn receipt_id(&self) -> Digest {
+        digest(&SHA256, self.idempotency_key.as_bytes())
     }
 
     fn seed(&self, salt: &[u8]) -> Vec<u8> {
@@ -92,16 +90,14 @@ impl Registry {
     ) -> Result<Option<IssuedKey>, KeyError> {
         // Unlike the index, a snapshot never has a receipt without its key.
         let records = self.records();
-        let Some(record) = records.get(&record_key::issue_receipt(&call.idempotency_key)) else {
+        let Some(row) = RECEIPTS.read(&records, call.receipt_id().as_ref()) else {
             return Ok(None);
         };
-        let IssueReceipt { key_id: id, request, salt, .. } = decode(record);
+        let IssueReceipt { key_id: id, request, salt, .. } = row.value;
         if request != call.request {
             return Err(KeyError::OtherRequest);
         }
-        let key = records
-            .get(&record_key::api_key(&id))
-            .and_then(|it| codec::decode_key(&id, it.value()));
+        let key = API_KEYS.read(&records, id.as_bytes()).map(|row| row.value);
         let Some(key) = key.filter(|key| key.status != KeyStatus::Revoked) else {
             return Err(KeyError::IssuedAndGone(id));
         };
@@ -121,23 +117,18 @@ impl Registry {
     /// Deletes the expired ones among the receipts that follow this call's.
     pub async fn sweep_receipts(&self, call: &IdempotentIssue, now: Wall) {
         let records = self.records();
-        let own = record_key::issue_receipt(&call.idempotency_key);
-        let prefix = RecordKind::IssueReceipt.prefix();
-        let later = records.starting_at(&own).take_while(|it| it.key().starts_with(prefix));
-        let earlier = records.starting_at(prefix).take_while(|it| it.key() < &own[..]);
-        let is_expired =
-            |it: &&Record| now.since(codec::from_seconds(decode(it).created)) > KEPT_MIN;
-        let writes: Vec<_> =
-            later.chain(earlier).take(SWEPT_MAX).filter(is_expired).map(deletion_of).collect();
+        let own = call.receipt_id();
+        let later = RECEIPTS.rows(&records, Some(own.as_ref()));
+        let earlier = RECEIPTS.rows(&records, None).take_while(|row| row.id() <= own.as_ref());
+        let sweep = |row: Row<IssueReceipt>| {
+            (now.since(codec::from_seconds(row.value.created)) > KEPT_MIN).then(|| row.deletion())
+        };
+        let writes: Vec<_> = later.chain(earlier).take(SWEPT_MAX).filter_map(sweep).collect();
         if !writes.is_empty() {
             // A later call deletes them if this one cannot.
             let _ = self.write(writes).await;
         }
     }
-}
-
-fn decode(record: &Record) -> IssueReceipt {
-    IssueReceipt::decode(record.value()).unwrap_or_default()
 }
 
 fn has_secret(key: &ApiKey, settings: &IssueSettings, text: &str, now: Wall) -> bool {

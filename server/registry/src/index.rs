@@ -14,9 +14,9 @@ use tollgate_core::key::Key;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{Record, RecordWrite, Records};
 
-use super::record_key::RecordKind;
 use crate::blocks::{Block, BlockId, BlockTable};
 use crate::revocations::is_scoped;
+use crate::tables::{BLOCKS, CLIENTS};
 
 /// Enough shards that a writer, or a shard that grows, blocks few readers.
 const SHARDS: usize = 64;
@@ -33,10 +33,10 @@ pub(super) struct Index {
     pub(super) has_scoped_revocations: Arc<AtomicBool>,
 }
 
-/// The records and their count by kind. Replaced whole when a leader's snapshot is installed.
+/// The records and their count by prefix. Replaced whole when a leader's snapshot is installed.
 struct Table {
     records: DashMap<ByKey, ()>,
-    counts: [AtomicUsize; RecordKind::ALL.len()],
+    counts: [AtomicUsize; 256],
 }
 
 /// A record that hashes and compares as its key, so the map holds no second copy of the key.
@@ -68,9 +68,9 @@ impl Index {
         self.table.load().find(key)
     }
 
-    /// How many records there are of a kind.
-    pub(super) fn count(&self, kind: RecordKind) -> usize {
-        self.table.load().counts[kind as usize].load(Ordering::Relaxed)
+    /// How many records have this prefix.
+    pub(super) fn count(&self, prefix: u8) -> usize {
+        self.table.load().counts[usize::from(prefix)].load(Ordering::Relaxed)
     }
 
     /// Forgets everything: another group begins.
@@ -88,7 +88,7 @@ impl Index {
     }
 
     fn note_clients(&self) {
-        self.has_clients.store(self.count(RecordKind::Client) > 0, Ordering::Relaxed);
+        self.has_clients.store(self.count(CLIENTS.prefix) > 0, Ordering::Relaxed);
     }
 }
 
@@ -104,33 +104,33 @@ impl Table {
         // Shards fill unevenly.
         let records =
             DashMap::with_capacity_and_shard_amount(records.saturating_mul(21) / 20, SHARDS);
-        Self { records, counts: Default::default() }
+        Self { records, counts: [const { AtomicUsize::new(0) }; _] }
     }
 
     fn find(&self, key: &[u8]) -> Option<Record> {
         self.records.get(key).map(|entry| entry.key().0.clone())
     }
 
+    fn count_of(&self, key: &[u8]) -> &AtomicUsize {
+        &self.counts[usize::from(key.first().copied().unwrap_or_default())]
+    }
+
     /// Replaces in place, so readers never find the record missing.
     fn put(&self, record: Record) {
-        let kind = RecordKind::from_key(record.key());
+        let count = self.count_of(record.key());
         match self.records.entry(ByKey(record)) {
             // Replaces the stored key, which is the record, under the shard's lock.
             Entry::Occupied(entry) => drop(entry.replace_entry(())),
             Entry::Vacant(entry) => {
                 entry.insert(());
-                kind.into_iter().for_each(|kind| {
-                    self.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
-                });
+                count.fetch_add(1, Ordering::Relaxed);
             }
         }
     }
 
     fn remove(&self, key: &[u8]) {
         if self.records.remove(key).is_some() {
-            RecordKind::from_key(key).into_iter().for_each(|kind| {
-                self.counts[kind as usize].fetch_sub(1, Ordering::Relaxed);
-            });
+            self.count_of(key).fetch_sub(1, Ordering::Relaxed);
         }
     }
 }
@@ -163,12 +163,11 @@ impl ApplyWatcher for Index {
         others.for_each(|record| self.put(&table, record));
         self.table.store(Arc::new(table));
         self.note_clients();
-        let blocks = records.with_prefix(RecordKind::Block.prefix());
-        self.blocks.replace(blocks.filter_map(|record| Block::decode(record.value())));
+        self.blocks.replace(BLOCKS.rows(records, None).map(|row| row.value));
     }
 }
 
 /// The ID in a block's record key.
 fn block_id(key: &[u8]) -> Option<BlockId> {
-    key.strip_prefix(RecordKind::Block.prefix())?.try_into().ok().map(BlockId)
+    key.strip_prefix(&[BLOCKS.prefix])?.try_into().ok().map(BlockId)
 }

@@ -7,8 +7,9 @@ use std::time::Duration;
 use tollgate_auth::{ApiKeyStore, CachedKey, SecretHash};
 use tollgate_core::time::Monotonic;
 
-use super::record_key::{self, RecordKind};
 use super::{NEVER, RecordCache, Registry};
+use crate::codec::imported_id;
+use crate::tables::{API_KEYS, IMPORTED_KEYS};
 
 impl ApiKeyStore for Registry {
     fn now(&self) -> Monotonic {
@@ -16,20 +17,20 @@ impl ApiKeyStore for Registry {
     }
 
     fn find(&self, id: &str) -> Option<Arc<CachedKey>> {
-        self.key_cache.read(id, &self.find_record(&record_key::api_key(id))?)
+        self.key_cache.read(id, &API_KEYS.lookup(self, id.as_bytes())?)
     }
 
     fn cache(&self, id: &str) {
-        self.key_cache.remember(id, || self.find_record(&record_key::api_key(id)));
+        self.key_cache.remember(id, || API_KEYS.lookup(self, id.as_bytes()));
     }
 
     fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {
-        let record = self.find_record(&record_key::imported(sealed))?;
+        let record = IMPORTED_KEYS.lookup(self, &imported_id(sealed))?;
         self.find(std::str::from_utf8(record.value()).ok()?)
     }
 
     fn has_imported(&self) -> bool {
-        self.may_have(RecordKind::Imported)
+        self.may_have(IMPORTED_KEYS.prefix)
     }
 
     fn lacks_records(&self) -> bool {

@@ -3,19 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tollgate_auth::minted::{self, MintedToken};
 use tollgate_auth::{
     Aliases, ApiKey, ApiKeyStore as _, KeySecret, KeyStatus, SECRETS_MAX, SecretHash,
 };
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
-use tollgate_raft::meta::{Precondition, Record, RecordWrite};
-use tollgate_raft::node::WriteError;
+use tollgate_raft::meta::RecordWrite;
 
-use super::record_key::{self, RecordKind};
-use super::store::{deletion, deletion_of};
-use super::{IdempotentIssue, IssuedKey, KeyError, KeySpec, KeyUpdate, Registry, codec};
+use super::{IdempotentIssue, IssuedKey, KeyError, KeySpec, KeyUpdate, Registry};
+use crate::codec::imported_id;
+use crate::tables::{API_KEYS, IMPORTED_KEYS};
 
 /// Attempts for a change that conflicts with another.
 pub(super) const ATTEMPTS: usize = 8;
@@ -86,7 +84,7 @@ impl Registry {
         key: &ApiKey,
         call: Option<&IdempotentIssue>,
     ) -> Result<(), KeyError> {
-        let mut writes = vec![self.put(key, Precondition::Absent)];
+        let mut writes = vec![self.put(key, 0)];
         writes.extend(call.map(|call| call.receipt(&key.id, key.created)));
         self.check_capacity(writes.len())?;
         self.write(writes).await?;
@@ -157,9 +155,9 @@ impl Registry {
     /// If there is none of this ID, or it cannot be written.
     pub async fn delete_key(&self, id: &str) -> Result<ApiKey, KeyError> {
         for _ in 0..ATTEMPTS {
-            let (record, key) = self.load_key(id)?;
+            let (revision, key) = self.load_key(id)?;
             let mut writes: Vec<_> = key.secrets.iter().filter_map(delete_lookup).collect();
-            writes.push(deletion_of(&record));
+            writes.push(API_KEYS.compare_and_swap(id.as_bytes(), revision, None));
             if self.try_write(writes).await? {
                 return Ok(key);
             }
@@ -182,9 +180,9 @@ impl Registry {
                 let id = minted::new_id()?;
                 let mut key = spec.clone().into_key(&id, now);
                 key.secrets = vec![secret(sealed, true, now)];
-                writes.push(self.put(&key, Precondition::Absent));
-                let (key, value) = (record_key::imported(&sealed), Some(Bytes::from(id)));
-                writes.push(RecordWrite { key, value, precondition: Precondition::Absent });
+                writes.push(self.put(&key, 0));
+                let id = id.into_bytes();
+                writes.push(IMPORTED_KEYS.compare_and_swap(&imported_id(&sealed), 0, Some(&id)));
             }
             if writes.is_empty() {
                 return Ok(imported);
@@ -219,7 +217,7 @@ impl Registry {
         let mut new = Vec::new();
         for external in keys {
             let text = external.text.as_bytes();
-            let is_here = |sealed| self.index.find(&record_key::imported(&sealed)).is_some();
+            let is_here = |sealed| IMPORTED_KEYS.get(self, &imported_id(&sealed)).is_some();
             let is_own =
                 MintedToken::parse(&external.text).is_some_and(|own| self.find(own.id).is_some());
             let sealed = settings.peppers.hash(text);
@@ -235,9 +233,9 @@ impl Registry {
     pub fn key_with_text(&self, settings: &IssueSettings, text: &str) -> Option<ApiKey> {
         let own = MintedToken::parse(text).and_then(|own| self.get_key(own.id).ok());
         let imported = || {
-            let record = |sealed| self.index.find(&record_key::imported(&sealed));
+            let record = |sealed| IMPORTED_KEYS.get(self, &imported_id(&sealed));
             let record = settings.peppers.hashes(text.as_bytes()).find_map(record)?;
-            self.get_key(std::str::from_utf8(record.value()).ok()?).ok()
+            self.get_key(std::str::from_utf8(&record.value).ok()?).ok()
         };
         own.or_else(imported)
     }
@@ -254,29 +252,14 @@ impl Registry {
         count: usize,
         filter: impl Fn(&ApiKey) -> bool,
     ) -> (Vec<ApiKey>, bool) {
-        let first = record_key::api_key(after.unwrap_or_default());
-        let records = self.records();
-        let is_key = |record: &&Record| record.key().starts_with(RecordKind::ApiKey.prefix());
-        let rest = records.starting_at(&first).take_while(is_key);
-        let rest = rest.filter(|record| after.is_none() || record.key() != &first[..]);
-        let keys = rest.filter_map(|record| {
-            let id = std::str::from_utf8(record.key().get(1..)?).ok()?;
-            codec::decode_key(id, record.value())
-        });
-        let keys = keys.map(|key| self.respell_key(key, Aliases::current));
-        let mut keys: Vec<_> = keys.filter(filter).take(count.saturating_add(1)).collect();
-        let has_more = keys.len() > count;
-        keys.truncate(count);
-        (keys, has_more)
+        API_KEYS.page(self, after.map(str::as_bytes), count, &|row| {
+            Some(self.respell_key(row.value, Aliases::current)).filter(&filter)
+        })
     }
 
-    fn load_key(&self, id: &str) -> Result<(Record, ApiKey), KeyError> {
-        let record = self.index.find(&record_key::api_key(id));
-        let stored = record.and_then(|record| {
-            let key = codec::decode_key(id, record.value())?;
-            Some((record, self.respell_key(key, Aliases::current)))
-        });
-        stored.ok_or_else(|| KeyError::Unknown(id.to_owned()))
+    fn load_key(&self, id: &str) -> Result<(u64, ApiKey), KeyError> {
+        let row = API_KEYS.get(self, id.as_bytes()).ok_or_else(|| KeyError::Unknown(id.into()))?;
+        Ok((row.record.revision(), self.respell_key(row.value, Aliases::current)))
     }
 
     /// Edits a key's record; returns it before and after, and the result of `edit`.
@@ -287,7 +270,7 @@ impl Registry {
         edit: impl Fn(&mut ApiKey) -> Result<T, KeyError>,
     ) -> Result<(ApiKey, ApiKey, T), KeyError> {
         for _ in 0..ATTEMPTS {
-            let (record, before) = self.load_key(id)?;
+            let (revision, before) = self.load_key(id)?;
             let mut after = before.clone();
             let edited = edit(&mut after)?;
             let is_removed = |gone: &&KeySecret| {
@@ -295,7 +278,7 @@ impl Registry {
             };
             let gone = before.secrets.iter().filter(is_removed);
             let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
-            writes.push(self.put(&after, Precondition::Revision(record.revision())));
+            writes.push(self.put(&after, revision));
             writes.extend(receipt.clone());
             if self.try_write(writes).await? {
                 return Ok((before, after, edited));
@@ -307,25 +290,15 @@ impl Registry {
         Err(KeyError::Busy)
     }
 
-    /// Makes these writes; false if something was changed meanwhile.
-    pub(super) async fn try_write(&self, writes: Vec<RecordWrite>) -> Result<bool, WriteError> {
-        match self.write(writes).await {
-            Ok(_) => Ok(true),
-            Err(WriteError::Conflict { .. }) => Ok(false),
-            Err(other) => Err(other),
-        }
-    }
-
-    fn put(&self, key: &ApiKey, expects: Precondition) -> RecordWrite {
+    fn put(&self, key: &ApiKey, revision: u64) -> RecordWrite {
         let key = &self.respell_key(key.clone(), Aliases::stored);
-        let value = Some(codec::encode_key(key).into());
-        RecordWrite { key: record_key::api_key(&key.id), value, precondition: expects }
+        API_KEYS.compare_and_swap(key.id.as_bytes(), revision, Some(key))
     }
 }
 
 /// The write that deletes an imported secret's lookup record.
 fn delete_lookup(secret: &KeySecret) -> Option<RecordWrite> {
-    secret.is_imported.then(|| deletion(&record_key::imported(&secret.hash)))
+    secret.is_imported.then(|| IMPORTED_KEYS.delete(&imported_id(&secret.hash)))
 }
 
 /// Gives a key a new secret, and returns the text for its owner.

@@ -30,8 +30,6 @@ mod keys;
 mod names;
 mod provider_scope;
 mod record_cache;
-mod record_key;
-mod record_levels;
 mod revocations;
 mod rollout_owners;
 mod rollout_ownership;
@@ -42,6 +40,8 @@ mod single_node;
 mod single_node_tests;
 mod steady_clock;
 mod store;
+mod table;
+pub mod tables;
 #[cfg(test)]
 mod tests;
 
@@ -56,9 +56,7 @@ use tollgate_auth::{ApiKeyStore as _, CachedKey};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_proto::records::AcmeState;
 use tollgate_raft::machine::ApplyWatcher;
-use tollgate_raft::meta::{
-    LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CUSTOMERS, Record, RecordWrite, Records,
-};
+use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_BLOCKS, Record, RecordWrite, Records};
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::metrics;
 
@@ -76,8 +74,6 @@ pub use self::key_spec::{IssuedKey, KeySpec, KeyUpdate};
 pub use self::keys::{ExternalKey, ImportSummary};
 pub use self::provider_scope::{ProviderScope, TokenProvider};
 pub use self::record_cache::RecordCache;
-use self::record_key::RecordKind;
-use self::record_levels::{is_of_level_9, is_of_level_11};
 pub use self::revocations::{RevocationRecord, Subject};
 pub use self::rollout_owners::Owners;
 pub use self::rollout_ownership::Ownership;
@@ -87,6 +83,8 @@ pub use self::single_node::SingleNode;
 use self::steady_clock::SteadyClock;
 pub use self::store::MemoryStore;
 use self::store::RecordStore;
+pub use self::table::{Row, Table};
+use self::tables::{API_KEYS, KINDS, Kind, REVOCATIONS, Readers};
 use crate::events::log;
 
 /// Interval between age updates.
@@ -178,7 +176,10 @@ impl Registry {
 
     /// Notes a call from an agent of this feature level, if it cannot enforce all records.
     pub fn note_agent(&self, level: u32, address: impl FnOnce() -> String) {
-        if level < LEVEL_OF_BLOCKS || level < LEVEL_OF_CUSTOMERS && self.has_clients() {
+        let is_unenforced = |kind: &Kind| {
+            level < kind.level && kind.readers == Readers::Agents && self.may_have(kind.prefix)
+        };
+        if level < LEVEL_OF_BLOCKS || level < LEVEL_MAX && KINDS.iter().any(is_unenforced) {
             self.outdated_agents.note(address(), self.now());
         }
     }
@@ -193,11 +194,11 @@ impl Registry {
         self.record_cache.as_ref().map_or_else(|| self.index.find(key), |cache| cache.find(key))
     }
 
-    /// Whether a request has to look for records of this kind.
-    fn may_have(&self, kind: RecordKind) -> bool {
+    /// Whether a request has to look for records of the table with this prefix.
+    fn may_have(&self, prefix: u8) -> bool {
         self.record_cache
             .as_ref()
-            .map_or_else(|| self.index.count(kind) > 0, |it| it.may_have(kind))
+            .map_or_else(|| self.index.count(prefix) > 0, |it| it.may_have(prefix))
     }
 
     /// A registry that stays empty.
@@ -295,19 +296,9 @@ impl Registry {
         self.store.get().is_some()
     }
 
-    /// Whether all members enforce blocks, queues and unlimited quotas.
-    pub fn has_level_9(&self) -> bool {
-        self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_BLOCKS)
-    }
-
-    /// Whether all members know admissions, debt and numbers above 32 bits.
-    pub fn has_level_10(&self) -> bool {
-        self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_ADMISSIONS)
-    }
-
-    /// Whether all members know calendar windows, credits and clients.
-    pub fn has_level_11(&self) -> bool {
-        self.store.get().is_none_or(|store| store.level() >= LEVEL_OF_CUSTOMERS)
+    /// The feature level that all members support.
+    pub fn level(&self) -> u32 {
+        self.store.get().map_or(LEVEL_MAX, |store| store.level())
     }
 
     /// Whether the records survive a restart.
@@ -338,13 +329,12 @@ impl Registry {
 
     /// How many API keys there are, inactive ones included.
     pub fn key_count(&self) -> usize {
-        self.index.count(RecordKind::ApiKey)
+        API_KEYS.count(self)
     }
 
     /// Updates the gauges.
     pub fn measure(&self) {
-        let (revocations, age) = (self.index.count(RecordKind::Revocation), self.age(self.now()));
-        metrics::set_registry(self.key_count(), revocations, age);
+        metrics::set_registry(self.key_count(), REVOCATIONS.count(self), self.age(self.now()));
     }
 
     /// The revision of the last change; each change has its own.
@@ -356,25 +346,30 @@ impl Registry {
         self.store.get().map(|store| store.records()).unwrap_or_default()
     }
 
-    /// Refuses new key records early enough to leave capacity for revocations.
-    fn check_capacity(&self, more: usize) -> Result<(), WriteError> {
+    /// Refuses new records early enough to leave capacity for revocations.
+    pub fn check_capacity(&self, more: usize) -> Result<(), WriteError> {
         match self.store.get().is_some_and(|store| store.is_full_with(more)) {
             true => Err(WriteError::Full),
             false => Ok(()),
         }
     }
 
-    async fn write(&self, writes: Vec<RecordWrite>) -> Result<u64, WriteError> {
-        match self.store.get() {
-            Some(_) if !self.has_level_9() && writes.iter().any(is_of_level_9) => {
-                Err(WriteError::LevelTooLow)
-            }
-            Some(_) if !self.has_level_11() && writes.iter().any(is_of_level_11) => {
-                Err(WriteError::LevelTooLow)
-            }
-            Some(store) => store.write(writes).await,
-            None => Err(WriteError::NoResponse),
+    /// Makes all of these writes or none; false if something was changed meanwhile.
+    pub async fn try_write(&self, writes: Vec<RecordWrite>) -> Result<bool, WriteError> {
+        match self.write(writes).await {
+            Ok(_) => Ok(true),
+            Err(WriteError::Conflict { .. }) => Ok(false),
+            Err(other) => Err(other),
         }
+    }
+
+    async fn write(&self, writes: Vec<RecordWrite>) -> Result<u64, WriteError> {
+        let store = self.store.get().ok_or(WriteError::NoResponse)?;
+        let level = store.level();
+        if writes.iter().any(|write| tables::exceeds_level(write, level)) {
+            return Err(WriteError::LevelTooLow);
+        }
+        store.write(writes).await
     }
 }
 

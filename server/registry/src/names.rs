@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use tollgate_auth::{Aliases, ApiKey, Client, QuotaOverride, Renames};
 
-use crate::record_key::RecordKind;
-use crate::{Registry, codec};
+use crate::Registry;
+use crate::tables::{API_KEYS, CLIENTS};
 
 /// [`Aliases::stored`] or [`Aliases::current`].
 type Spelling = for<'a> fn(&'a Aliases, &'a str) -> &'a str;
@@ -22,30 +22,12 @@ impl Registry {
 
     /// Visits every API key, with its stored names.
     pub fn visit_stored_keys(&self, visit: impl FnMut(ApiKey)) {
-        self.visit(RecordKind::ApiKey, codec::decode_key, visit);
+        API_KEYS.rows(&self.records(), None).map(|row| row.value).for_each(visit);
     }
 
     /// Visits every client, with its stored names.
     pub fn visit_stored_clients(&self, visit: impl FnMut(Client)) {
-        self.visit(
-            RecordKind::Client,
-            |name, value| Some(codec::decode_client(name, value)),
-            visit,
-        );
-    }
-
-    fn visit<T>(
-        &self,
-        kind: RecordKind,
-        decode: fn(&str, &[u8]) -> Option<T>,
-        mut visit: impl FnMut(T),
-    ) {
-        for record in self.records().with_prefix(kind.prefix()) {
-            let name = record.key().strip_prefix(kind.prefix()).unwrap_or_default();
-            if let Some(decoded) = decode(&String::from_utf8_lossy(name), record.value()) {
-                visit(decoded);
-            }
-        }
+        CLIENTS.rows(&self.records(), None).map(|row| row.value).for_each(visit);
     }
 
     pub(crate) fn respell_key(&self, mut key: ApiKey, spell: Spelling) -> ApiKey {

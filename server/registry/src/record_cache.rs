@@ -14,7 +14,7 @@ use tollgate_proto::agent::{self, KnownRecord, ReadRecordsRequest, ReadRecordsRe
 use tollgate_raft::meta::Record;
 
 use super::Registry;
-use super::record_key::RecordKind;
+use crate::tables::{CLIENTS, IMPORTED_KEYS, Kind, REVOCATIONS, Readers};
 
 /// Cached records, absent ones included: about 5 MiB.
 const RECORDS_MAX: usize = 16_384;
@@ -114,21 +114,20 @@ impl RecordCache {
         entry?.record
     }
 
-    pub(super) fn may_have(&self, kind: RecordKind) -> bool {
-        match kind {
-            RecordKind::Imported => self.has_imported_keys.load(Ordering::Relaxed),
-            RecordKind::Revocation => self.has_revocations.load(Ordering::Relaxed),
-            RecordKind::Client => self.has_clients.load(Ordering::Relaxed),
+    pub(super) fn may_have(&self, prefix: u8) -> bool {
+        match prefix {
+            _ if prefix == IMPORTED_KEYS.prefix => self.has_imported_keys.load(Ordering::Relaxed),
+            _ if prefix == REVOCATIONS.prefix => self.has_revocations.load(Ordering::Relaxed),
+            _ if prefix == CLIENTS.prefix => self.has_clients.load(Ordering::Relaxed),
             _ => true,
         }
     }
 }
 
 impl Registry {
-    /// A node's response to an agent; `None` while this node may lack records. Records other than
-    /// API keys, clients and revocations read as absent.
+    /// A node's response to an agent; `None` while this node may lack records. Records that are
+    /// only for nodes read as absent.
     pub fn read_records(&self, request: &ReadRecordsRequest) -> Option<ReadRecordsResponse> {
-        use RecordKind::{ApiKey, Client, Imported, Revocation};
         // The age first, so that the records are at least that new. A node that is configured by
         // the environment has no store, and never any records.
         let age = match self.has_store() {
@@ -137,25 +136,22 @@ impl Registry {
         };
         let records = self.records();
         let read = |known: &KnownRecord| {
-            let is_shared = matches!(
-                RecordKind::from_key(&known.key),
-                Some(ApiKey | Client | Imported | Revocation)
-            );
+            let is_shared = Kind::of(&known.key).is_some_and(|it| it.readers == Readers::Agents);
             let Some(record) = records.get(&known.key).filter(|_| is_shared) else {
                 return agent::Record::default();
             };
             let value = if record.revision() == known.revision { &[] } else { record.value() };
             agent::Record { revision: record.revision(), value: value.to_vec() }
         };
-        let has = |kind: RecordKind| records.with_prefix(kind.prefix()).next().is_some();
+        let has = |prefix| records.with_prefix(&[prefix]).next().is_some();
         Some(ReadRecordsResponse {
             records: request.records.iter().map(read).collect(),
             revision: records.revision(),
             age: tollgate_core::time::saturating_nanos(age),
-            has_imported_keys: has(Imported),
-            has_revocations: has(Revocation),
+            has_imported_keys: has(IMPORTED_KEYS.prefix),
+            has_revocations: has(REVOCATIONS.prefix),
             has_scoped_revocations: Some(self.has_scoped_revocations()),
-            has_clients: has(Client),
+            has_clients: has(CLIENTS.prefix),
             blocks_digest: self.blocks().digest(),
             ..ReadRecordsResponse::default()
         })

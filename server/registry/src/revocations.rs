@@ -3,21 +3,20 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use prost::Message as _;
+use aws_lc_rs::digest::{Context, Digest, SHA256};
 use tollgate_auth::Issuer;
 use tollgate_auth::jwt::{RevocationKey, Revocations};
 use tollgate_config::LEEWAY_MAX;
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
 use tollgate_proto::records::revocation::Subject as WireSubject;
-use tollgate_raft::meta::{Precondition, Record, RecordWrite};
+use tollgate_raft::meta::{Record, RecordWrite};
 use tollgate_raft::node::WriteError;
 
 use super::codec::{from_seconds, seconds};
 use super::keys::ATTEMPTS;
-use super::record_key::{self, RecordKind, RevocationTarget};
-use super::store::{deletion, deletion_of};
-use super::{KeyError, ProviderScope, Registry, TokenProvider};
+use super::{KeyError, ProviderScope, Registry, Row, TokenProvider};
+use crate::tables::REVOCATIONS;
 
 /// Records checked for expiry with each new revocation.
 const SWEEP_BATCH: usize = 64;
@@ -53,6 +52,29 @@ pub enum Subject {
     },
 }
 
+/// The tokens that a revocation applies to: one by its `jti`, or all of a `sub`.
+#[derive(Clone, Copy)]
+enum RevocationTarget<'a> {
+    Token(&'a str),
+    User(&'a str),
+}
+
+impl RevocationTarget<'_> {
+    /// The record's ID: a hash, because an issuer may give names of any length.
+    fn id(self, issuer: &str) -> Digest {
+        let (kind, name) = match self {
+            Self::Token(id) => (b't', id),
+            Self::User(user) => (b'u', user),
+        };
+        let mut context = Context::new(&SHA256);
+        context.update(&(issuer.len() as u64).to_be_bytes());
+        context.update(issuer.as_bytes());
+        context.update(&[kind]);
+        context.update(name.as_bytes());
+        context.finish()
+    }
+}
+
 impl Subject {
     fn target(&self) -> RevocationTarget<'_> {
         match self {
@@ -65,7 +87,7 @@ impl Subject {
 impl RevocationRecord {
     /// A revocation that is not stored yet.
     pub fn new(issuer: String, subject: Subject, created: Wall, until: Option<Wall>) -> Self {
-        let id = id(&record_key::revocation(&issuer, subject.target()));
+        let id = format_id(subject.target().id(&issuer).as_ref());
         Self { id, issuer, subject, created, until, scope: ProviderScope::default() }
     }
 
@@ -81,31 +103,27 @@ impl RevocationRecord {
         self
     }
 
-    fn write(&self) -> RecordWrite {
+    fn to_message(&self) -> message::Revocation {
         let (subject, issued_before) = match &self.subject {
             Subject::Token(id) => (WireSubject::Token(id.clone()), 0),
             Subject::User { user, issued_before } => {
                 (WireSubject::User(user.clone()), seconds(*issued_before))
             }
         };
-        let value = message::Revocation {
+        message::Revocation {
             issuer: self.issuer.clone(),
             subject: Some(subject),
             issued_before,
             created: seconds(self.created),
             until: self.until.map(seconds),
             scope: self.scope.to_message(),
-        };
-        RecordWrite {
-            key: record_key::revocation(&self.issuer, self.subject.target()),
-            value: Some(value.encode_to_vec().into()),
-            precondition: Precondition::Any,
         }
     }
 
-    fn read(record: &Record) -> Option<Self> {
+    fn from_row(row: Row<message::Revocation>) -> Option<Self> {
+        let id = format_id(row.id());
         let message::Revocation { issuer, subject, issued_before, created, until, scope } =
-            message::Revocation::decode(record.value()).ok()?;
+            row.value;
         let subject = match subject? {
             WireSubject::Token(id) => Subject::Token(id),
             WireSubject::User(user) => {
@@ -114,7 +132,7 @@ impl RevocationRecord {
         };
         let (created, until) = (from_seconds(created), until.map(from_seconds));
         Some(Self {
-            id: id(record.key()),
+            id,
             issuer,
             subject,
             created,
@@ -126,23 +144,18 @@ impl RevocationRecord {
 
 /// Whether a record is a revocation for the issuer `none`.
 pub(super) fn is_scoped(record: &Record) -> bool {
-    RecordKind::from_key(record.key()) == Some(RecordKind::Revocation)
-        && message::Revocation::decode(record.value()).is_ok_and(|it| it.issuer == Issuer::UNNAMED)
+    REVOCATIONS.decode(record).is_some_and(|row| row.value.issuer == Issuer::UNNAMED)
 }
 
-/// The name of a record: all of its key but the kind.
-fn id(key: &[u8]) -> String {
-    key.iter().skip(1).map(|byte| format!("{byte:02x}")).collect()
+fn format_id(id: &[u8]) -> String {
+    id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The key of a name.
-fn key(id: &str) -> Option<Vec<u8>> {
+fn parse_id(id: &str) -> Option<Vec<u8>> {
     let digits = id.as_bytes().chunks_exact(2);
     let is_whole = digits.remainder().is_empty() && id.is_ascii();
     let bytes = digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
-    let bytes: Option<Vec<_>> = bytes.collect();
-    let key = [RecordKind::Revocation.prefix(), &bytes?].concat();
-    is_whole.then_some(key)
+    if is_whole { bytes.collect() } else { None }
 }
 
 impl Registry {
@@ -177,17 +190,18 @@ impl Registry {
         revoked: RevocationRecord,
         now: Wall,
     ) -> Result<RevocationRecord, KeyError> {
-        let key = record_key::revocation(&revoked.issuer, revoked.subject.target());
+        let id = revoked.subject.target().id(&revoked.issuer);
+        let id = id.as_ref();
         for _ in 0..ATTEMPTS {
-            let existing = self.index.find(&key);
-            let merged = match existing.as_ref().and_then(RevocationRecord::read) {
+            let existing = REVOCATIONS.get(self, id);
+            let revision = existing.as_ref().map_or(0, |row| row.record.revision());
+            let merged = match existing.and_then(RevocationRecord::from_row) {
                 Some(existing) => revoked.clone().merge(&existing),
                 None => revoked.clone(),
             };
-            let expects = existing
-                .map_or(Precondition::Absent, |record| Precondition::Revision(record.revision()));
-            let mut writes = vec![RecordWrite { precondition: expects, ..merged.write() }];
-            writes.extend(self.sweep_after(&key, now));
+            let mut writes =
+                vec![REVOCATIONS.compare_and_swap(id, revision, Some(&merged.to_message()))];
+            writes.extend(self.sweep_after(id, now));
             if self.try_write(writes).await? {
                 return Ok(merged);
             }
@@ -195,32 +209,28 @@ impl Registry {
         Err(KeyError::Busy)
     }
 
-    /// Deletes some expired revocations. Keys are hashes, so those after `key` are a random sample.
-    fn sweep_after(&self, key: &[u8], now: Wall) -> Vec<RecordWrite> {
-        let records = self.records();
-        let rest = records.starting_at(key).filter(|record| record.key() != key);
-        let rest = rest.take_while(|record| {
-            RecordKind::from_key(record.key()) == Some(RecordKind::Revocation)
-        });
+    /// Deletes some expired revocations. IDs are hashes, so those after `id` are a random sample.
+    fn sweep_after(&self, id: &[u8], now: Wall) -> Vec<RecordWrite> {
         let has_passed = self.expiry_test(now, false);
-        let is_expired = |record: &&Record| {
-            let Some(revoked) = RevocationRecord::read(record) else { return false };
-            revoked.until.is_some_and(|until| has_passed(revoked.created, until.plus(LEEWAY_MAX)))
+        let sweep = |row: Row<_>| {
+            let deletion = row.deletion();
+            let revoked = RevocationRecord::from_row(row)?;
+            has_passed(revoked.created, revoked.until?.plus(LEEWAY_MAX)).then_some(deletion)
         };
-        rest.take(SWEEP_BATCH).filter(is_expired).map(deletion_of).collect()
+        REVOCATIONS.rows(&self.records(), Some(id)).take(SWEEP_BATCH).filter_map(sweep).collect()
     }
 
     /// Deletes this revocation, if it exists.
     pub async fn unrevoke(&self, id: &str) -> Result<Option<RevocationRecord>, WriteError> {
         let Some(existing) = self.find_revocation(id) else { return Ok(None) };
-        let key = record_key::revocation(&existing.issuer, existing.subject.target());
-        self.write(vec![deletion(&key)]).await?;
+        let id = existing.subject.target().id(&existing.issuer);
+        self.write(vec![REVOCATIONS.delete(id.as_ref())]).await?;
         Ok(Some(existing))
     }
 
     /// The revocation of this ID.
     pub fn find_revocation(&self, id: &str) -> Option<RevocationRecord> {
-        RevocationRecord::read(&self.index.find(&key(id)?)?)
+        RevocationRecord::from_row(REVOCATIONS.get(self, &parse_id(id)?)?)
     }
 
     /// Up to `count` matching revocations in ID order, after the ID `after` if there is one.
@@ -230,11 +240,8 @@ impl Registry {
         count: usize,
         filter: impl Fn(&RevocationRecord) -> bool,
     ) -> Vec<RevocationRecord> {
-        let (records, prefix) = (self.records(), RecordKind::Revocation.prefix());
-        let first = after.and_then(key).unwrap_or_else(|| prefix.to_vec());
-        let rest = records.starting_at(&first).filter(|record| record.key() != &first[..]);
-        let rest = rest.take_while(|record| record.key().starts_with(prefix));
-        rest.filter_map(RevocationRecord::read).filter(filter).take(count).collect()
+        let select = |row| RevocationRecord::from_row(row).filter(&filter);
+        REVOCATIONS.page(self, after.and_then(parse_id).as_deref(), count, &select).0
     }
 
     /// Whether a token needs a lookup for the issuer `none` beside that for its own.
@@ -247,16 +254,15 @@ impl Registry {
 
     /// Whether one of the revocations that `applies` accepts revokes the token.
     fn revokes(&self, token: RevocationKey<'_>, applies: impl Fn(&Record) -> bool) -> bool {
-        let find = |target| {
-            self.find_record(&record_key::revocation(token.issuer, target)).filter(&applies)
+        let find = |target: RevocationTarget<'_>| {
+            REVOCATIONS.lookup(self, target.id(token.issuer).as_ref()).filter(&applies)
         };
         let is_one = || token.id.is_some_and(|id| find(RevocationTarget::Token(id)).is_some());
         let valid_from = || {
             let record = find(RevocationTarget::User(token.user?))?;
-            match RevocationRecord::read(&record)?.subject {
-                Subject::User { issued_before, .. } => Some(issued_before),
-                Subject::Token(_) => None,
-            }
+            let revoked = REVOCATIONS.decode(&record)?.value;
+            let is_of_user = matches!(revoked.subject?, WireSubject::User(_));
+            is_of_user.then(|| from_seconds(revoked.issued_before))
         };
         is_one() || valid_from().is_some_and(|first| token.at.is_none_or(|at| at < first))
     }
@@ -264,12 +270,14 @@ impl Registry {
 
 impl Revocations for Registry {
     fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
-        if !self.may_have(RecordKind::Revocation) {
+        if !self.may_have(REVOCATIONS.prefix) {
             return false;
         }
         let is_revoked_at = |provider| {
             self.revokes(RevocationKey { issuer: Issuer::UNNAMED, ..token }, |record| {
-                RevocationRecord::read(record)
+                REVOCATIONS
+                    .decode(record)
+                    .and_then(RevocationRecord::from_row)
                     .is_some_and(|it| self.blocks().covers(&it.scope, provider, token.issuer))
             })
         };

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use prost::Message as _;
 use tollgate_core::traffic::{ClientId, ClientStats, Histogram, IntervalStats, VersionStats};
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{Precondition, RecordWrite};
 use tollgate_raft::node::WriteError;
 
-use super::{Registry, record_key};
+use super::Registry;
+use crate::tables::REPORTS;
 
 /// Bytes of one interval's stats: half of a record's value. The totals always fit.
 pub(super) const STATS_BYTES_MAX: usize = 2 << 10;
@@ -37,20 +37,16 @@ impl Registry {
         let write = |report: &EdgeReport| {
             let stats = Some(stats_to_wire(&report.stats, STATS_BYTES_MAX));
             let value = message::RolloutReport { epoch: report.epoch, stats };
-            let key =
-                [&record_key::reports(&report.rollout), report.edge.as_bytes()].concat().into();
-            let value = Some(value.encode_to_vec().into());
-            RecordWrite { key, value, precondition: Precondition::Any }
+            REPORTS.put(&report_id(&report.rollout, &report.edge), &value)
         };
         self.write(reports.iter().map(write).collect()).await.map(drop)
     }
 
     /// The sum of all edges' stats for a rollout in this epoch.
     pub fn reported_stats(&self, name: &str, epoch: u64) -> IntervalStats {
-        let (records, prefix) = (self.records(), record_key::reports(name));
         let mut sum = IntervalStats::default();
-        for record in records.with_prefix(&prefix) {
-            let report = message::RolloutReport::decode(record.value()).unwrap_or_default();
+        for record in REPORTS.records(&self.records(), &report_id(name, "")) {
+            let report = REPORTS.decode(record).map(|row| row.value).unwrap_or_default();
             if let Some(stats) = report.stats.filter(|_| report.epoch == epoch) {
                 sum.add(&stats_from_wire(&stats));
             }
@@ -58,6 +54,11 @@ impl Registry {
         sum.retain_influential_clients();
         sum
     }
+}
+
+/// The ID of an edge's report. Names contain no zero byte.
+pub(super) fn report_id(rollout: &str, edge: &str) -> Vec<u8> {
+    [rollout.as_bytes(), edge.as_bytes()].join(&0)
 }
 
 /// Decodes stats that an edge or a node sent.

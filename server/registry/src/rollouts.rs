@@ -14,12 +14,11 @@ use tollgate_raft::meta::{RecordWrite, VALUE_BYTES_MAX, WRITES_MAX};
 use tollgate_raft::node::WriteError;
 
 use super::Registry;
-use super::clients::expecting;
 use super::codec::{from_seconds, seconds};
-use super::record_key::{self, RecordKind};
 use super::rollout_owners::Owners;
-use super::rollout_reports::{STATS_BYTES_MAX, stats_from_wire, stats_to_wire};
-use super::store::deletion;
+use super::rollout_reports::{STATS_BYTES_MAX, report_id, stats_from_wire, stats_to_wire};
+use crate::table::{Row, deletion};
+use crate::tables::{ACME_PARTS, REPORTS, ROLLOUTS};
 
 /// Maximum length of the reason for a rollout's state.
 const REASON_BYTES_MAX: usize = 512;
@@ -89,9 +88,18 @@ impl RolloutRecord {
 
     /// Reads a record of group 0.
     pub fn read(key: &[u8], value: &[u8], revision: u64) -> Option<Self> {
-        let name = std::str::from_utf8(key.strip_prefix(RecordKind::Rollout.prefix())?).ok()?;
-        let read = message::Rollout::decode(value).ok()?;
-        let (plan, owners) = (read.plan.as_ref()?, Owners::from_wire(&read));
+        let name = key.strip_prefix(&[ROLLOUTS.prefix])?;
+        Self::from_message(name, &message::Rollout::decode(value).ok()?, revision)
+    }
+
+    /// Reads a row of the running or the ended rollouts, whose IDs both begin with the name.
+    pub(super) fn from_row(row: &Row<message::Rollout>) -> Option<Self> {
+        let name = row.id().split(|byte| *byte == 0).next()?;
+        Self::from_message(name, &row.value, row.record.revision())
+    }
+
+    fn from_message(name: &[u8], read: &message::Rollout, revision: u64) -> Option<Self> {
+        let (plan, owners) = (read.plan.as_ref()?, Owners::from_wire(read));
         let weight = |basis_points: u32| Weight::from_basis_points(u64::from(basis_points));
         let plan = Plan {
             steps: plan.steps.iter().copied().map(weight).collect::<Option<_>>()?,
@@ -114,13 +122,13 @@ impl RolloutRecord {
             held_step: usize::try_from(read.held_step).ok()?,
         };
         Some(Self {
-            name: name.into(),
+            name: str::from_utf8(name).ok()?.into(),
             state,
             plan,
-            from: read.from.into(),
-            to: read.to.into(),
+            from: read.from.as_str().into(),
+            to: read.to.as_str().into(),
             owners,
-            reason: read.reason,
+            reason: read.reason.clone(),
             started: from_seconds(read.started),
             changed: from_seconds(read.changed),
             revision,
@@ -128,6 +136,10 @@ impl RolloutRecord {
     }
 
     fn write(&self) -> RecordWrite {
+        ROLLOUTS.compare_and_swap(self.name.as_bytes(), self.revision, Some(&self.to_message()))
+    }
+
+    pub(super) fn to_message(&self) -> message::Rollout {
         let Self { state, plan, .. } = self;
         let points = |weight: &Weight| u32::from(weight.basis_points());
         let phase = match state.phase {
@@ -163,11 +175,7 @@ impl RolloutRecord {
         while value.encoded_len() > VALUE_BYTES_MAX && !value.past.is_empty() {
             value.past.remove(0);
         }
-        RecordWrite {
-            key: record_key::rollout(&self.name),
-            value: Some(value.encode_to_vec().into()),
-            precondition: expecting(self.revision),
-        }
+        value
     }
 
     /// Whether the rollout was promoted or rolled back.
@@ -182,9 +190,7 @@ impl Registry {
         if self.rollouts_count() == 0 {
             return Vec::new();
         }
-        let records = self.records();
-        let all = records.with_prefix(RecordKind::Rollout.prefix());
-        all.filter_map(|one| RolloutRecord::read(one.key(), one.value(), one.revision())).collect()
+        ROLLOUTS.page(self, None, usize::MAX, &|row| RolloutRecord::from_row(&row)).0
     }
 
     /// The time since this node's copy of the records was known to be complete. It is `None` while
@@ -195,7 +201,7 @@ impl Registry {
 
     /// The number of stored rollouts.
     pub fn rollouts_count(&self) -> usize {
-        self.index.count(RecordKind::Rollout)
+        ROLLOUTS.count(self)
     }
 
     /// Subscribes to rollout changes. One poll serves all subscribed edges.
@@ -211,12 +217,12 @@ impl Registry {
     }
 
     fn rollouts_version(&self) -> RolloutsVersion {
-        if self.rollouts_count() + self.index.count(RecordKind::Acme) == 0 {
+        if self.rollouts_count() + ACME_PARTS.count(self) == 0 {
             return RolloutsVersion::default();
         }
         let records = self.records();
-        let all = records.with_prefix(RecordKind::Rollout.prefix());
-        all.chain(records.with_prefix(RecordKind::Acme.prefix())).fold(
+        let all = ROLLOUTS.records(&records, &[]);
+        all.chain(ACME_PARTS.records(&records, &[])).fold(
             RolloutsVersion::default(),
             |RolloutsVersion { count, latest }, one| RolloutsVersion {
                 count: count + 1,
@@ -229,25 +235,23 @@ impl Registry {
     pub fn rollout_records(&self) -> Vec<(Bytes, Bytes)> {
         let records = self.records();
         let copied = |bytes: &[u8]| Bytes::copy_from_slice(bytes);
-        let all = records.with_prefix(RecordKind::Rollout.prefix());
+        let all = ROLLOUTS.records(&records, &[]);
         all.map(|one| (copied(one.key()), copied(one.value()))).collect()
     }
 
     /// The rollout with this name.
     pub fn rollout(&self, name: &str) -> Option<RolloutRecord> {
-        let record = self.index.find(&record_key::rollout(name))?;
-        RolloutRecord::read(record.key(), record.value(), record.revision())
+        RolloutRecord::from_row(&ROLLOUTS.get(self, name.as_bytes())?)
     }
 
     /// Writes a rollout by compare-and-swap; false if another write came first. Deletes its
     /// reports, which belong to the previous epoch.
     pub async fn write_rollout(&self, next: &RolloutRecord) -> Result<bool, WriteError> {
-        let (records, reports) = (self.records(), record_key::reports(&next.name));
-        let gone = records.with_prefix(&reports).map(|report| deletion(report.key()));
-        let write = next.write();
-        let end = self.record_end(next, &write);
-        let writes = std::iter::once(write).chain(end).chain(gone).take(WRITES_MAX);
-        self.try_write(writes.collect()).await
+        let mut writes = vec![next.write()];
+        writes.extend(self.record_end(next));
+        writes.extend(self.delete_reports(&next.name));
+        writes.truncate(WRITES_MAX);
+        self.try_write(writes).await
     }
 
     /// Writes a rollout within its epoch, by compare-and-swap, and keeps its reports.
@@ -257,16 +261,19 @@ impl Registry {
 
     /// Forgets rollouts that are over and that no configuration has, by their names.
     pub async fn delete_rollouts(&self, names: &[Arc<str>]) -> Result<(), WriteError> {
-        let records = self.records();
         let mut writes = Vec::new();
         for name in names {
-            writes.push(deletion(&record_key::rollout(name)));
+            writes.push(ROLLOUTS.delete(name.as_bytes()));
             // A node may have reported after its end.
-            let reports = record_key::reports(name);
-            writes.extend(records.with_prefix(&reports).map(|report| deletion(report.key())));
+            writes.extend(self.delete_reports(name));
         }
         writes.truncate(WRITES_MAX);
         self.write(writes).await.map(drop)
+    }
+
+    fn delete_reports(&self, name: &str) -> Vec<RecordWrite> {
+        let start = report_id(name, "");
+        REPORTS.records(&self.records(), &start).map(|report| deletion(report.key())).collect()
     }
 }
 

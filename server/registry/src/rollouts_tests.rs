@@ -76,7 +76,7 @@ async fn stats_of_one_epoch_are_summed() {
 
 #[test]
 fn malformed_record_is_not_a_rollout() {
-    let (key, value) = (record_key::rollout("x"), recorded().write().value.unwrap());
+    let (key, value) = (ROLLOUTS.key(b"x"), recorded().write().value.unwrap());
     assert!(RolloutRecord::read(&key, &value, 1).is_some());
     assert!(RolloutRecord::read(b"k123", &value, 1).is_none());
     assert!(RolloutRecord::read(&key, b"\xff\xff", 1).is_none());

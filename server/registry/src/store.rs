@@ -10,8 +10,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::time_range::TimeRange;
 use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{
-    ClusterId, ClusterSpec, Incarnation, LEVEL_MAX, MetaState, Precondition, Record, RecordWrite,
-    Records,
+    ClusterId, ClusterSpec, Incarnation, LEVEL_MAX, MetaState, RecordWrite, Records,
 };
 use tollgate_raft::node::{Cluster, WriteError};
 use tollgate_raft::types::Member;
@@ -162,18 +161,5 @@ impl RecordStore for MemoryStore {
 
     fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>> {
         Box::pin(std::future::ready(self.write_now(&writes)))
-    }
-}
-
-/// The write that deletes a record, whatever its revision.
-pub(super) fn deletion(key: &[u8]) -> RecordWrite {
-    RecordWrite { key: key.to_vec().into(), value: None, precondition: Precondition::Any }
-}
-
-/// The write that deletes a record unless it has changed.
-pub(super) fn deletion_of(record: &Record) -> RecordWrite {
-    RecordWrite {
-        precondition: Precondition::Revision(record.revision()),
-        ..deletion(record.key())
     }
 }

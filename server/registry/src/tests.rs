@@ -227,7 +227,7 @@ fn corrupt_key_record_is_unknown() {
     let IssuedKey { key, text } =
         registry.create_key(&issuing(), key_spec("a"), NOW).block_on().unwrap();
     let write = RecordWrite {
-        key: record_key::api_key(&key.id),
+        key: API_KEYS.key(key.id.as_bytes()),
         value: Some(vec![0xff; 9].into()),
         precondition: tollgate_raft::meta::Precondition::Any,
     };

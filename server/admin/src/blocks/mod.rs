@@ -170,7 +170,7 @@ impl BlockHandler<'_> {
     async fn store(&self, write: Write<'_>, action: Action, blocks: &[Block]) -> ApiResult<()> {
         self.require_store()?;
         if write.dry_run {
-            return if self.registry.has_level_9() {
+            return if self.registry.level() >= tollgate_raft::meta::LEVEL_OF_BLOCKS {
                 Ok(())
             } else {
                 Err(WriteError::LevelTooLow.into())

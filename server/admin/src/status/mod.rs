@@ -113,7 +113,7 @@ impl LocalNode {
         let outdated = outdated.chain(self.shifted_calendar()).chain(self.wrong_clock());
         let outdated = outdated.chain(self.decider.config().lag_messages());
         if let Some(cluster) = &self.cluster {
-            let unsupported = (!self.registry.has_level_10())
+            let unsupported = (self.registry.level() < tollgate_raft::meta::LEVEL_OF_ADMISSIONS)
                 .then(|| feature_level::below_10(&self.decider.snapshot()));
             return cluster
                 .view(false)
@@ -122,7 +122,7 @@ impl LocalNode {
                 .chain(outdated)
                 .chain(self.idle_queue())
                 .chain(
-                    (!self.registry.has_level_11())
+                    (self.registry.level() < tollgate_raft::meta::LEVEL_OF_CUSTOMERS)
                         .then(|| feature_level::below_11(&self.decider.snapshot()))
                         .flatten(),
                 )
@@ -186,7 +186,11 @@ impl LocalNode {
     /// Names a limit whose `wait` the cluster cannot apply yet.
     fn idle_queue(&self) -> Option<String> {
         let active = self.decider.snapshot();
-        let mut limits = active.authorization.named.iter().filter(|_| !self.registry.has_level_9());
+        let mut limits = active
+            .authorization
+            .named
+            .iter()
+            .filter(|_| self.registry.level() < tollgate_raft::meta::LEVEL_OF_BLOCKS);
         let name = &limits.find(|limit| !limit.wait.is_zero())?.name;
         Some(format!(
             "limit `{name}` denies requests instead of queueing them, because `wait` needs feature \

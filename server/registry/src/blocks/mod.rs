@@ -22,7 +22,7 @@ use tollgate_proto::records::block::Target as WireTarget;
 pub(crate) use self::agents::OutdatedAgents;
 pub use self::table::BlockTable;
 use crate::ProviderScope;
-use crate::codec::{from_seconds, seconds};
+use crate::codec::{Codec, from_seconds, seconds};
 
 /// A block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +60,9 @@ pub enum BlockTarget {
 pub struct BlockId(pub(crate) [u8; 16]);
 
 impl Block {
+    pub(crate) const CODEC: Codec<Self> =
+        Codec { encode: Self::encode, decode: |_, value| Self::decode(value) };
+
     /// Whether the block has not ended yet.
     pub fn is_active(&self, now: Wall) -> bool {
         self.until.is_none_or(|until| now < until)
