@@ -3,15 +3,16 @@
 //!
 //! Each method is compiled once for every type that it reads, so it handles only the kinds of node
 //! that such a type accepts and leaves the others to `mismatch`. For the same reason they use
-//! `match` where `map_err` would compile a closure for every type.
+//! `match` where `map_err` would compile a closure for every type, and placeholders have no
+//! deserializer of their own.
 
 use std::convert::Infallible;
 use std::{fmt, slice};
 
-use serde::de::value::{SeqDeserializer, StrDeserializer};
+use serde::de::value::StrDeserializer;
 use serde::de::{
-    DeserializeSeed, Deserializer, Error as _, Expected, IntoDeserializer as _, MapAccess,
-    SeqAccess, Unexpected, Visitor,
+    Deserialize, DeserializeSeed, Deserializer, Error as _, Expected, IntoDeserializer as _,
+    MapAccess, SeqAccess, Unexpected, Visitor,
 };
 use serde::forward_to_deserialize_any;
 
@@ -24,28 +25,30 @@ use crate::spelling::documented_value;
 /// A node with what an error about it needs.
 #[derive(Clone, Copy)]
 pub(super) struct NodeDeserializer<'a> {
-    pub(super) node: &'a Node,
+    node: &'a Node,
     /// The position to report.
     pub(super) position: Position,
-    pub(super) key_path: &'a KeyPath<'a>,
+    key_path: KeyPath<'a>,
     /// The node to leave out if this one is wrong: itself, or the key of the entry.
-    pub(super) cause: &'a Node,
-    pub(super) skipped: &'a Skipped,
+    cause: &'a Node,
+    skipped: &'a Skipped,
+    /// Takes the place of `node` for a missing key: first its name, and then an empty string or
+    /// list, so that the rest of its section can be validated.
+    placeholder: Option<&'a str>,
 }
 
 impl<'a> NodeDeserializer<'a> {
-    /// An element or a key, which is itself left out if it is wrong.
-    fn child<'b>(&self, node: &'b Node, key_path: &'b KeyPath<'b>) -> NodeDeserializer<'b>
-    where
-        'a: 'b,
-    {
-        let (position, skipped) = (node.position, self.skipped);
-        NodeDeserializer { node, position, key_path, cause: node, skipped }
+    /// A node that is itself left out if it is wrong.
+    pub(super) fn new(node: &'a Node, key_path: KeyPath<'a>, skipped: &'a Skipped) -> Self {
+        Self { node, position: node.position, key_path, cause: node, skipped, placeholder: None }
     }
 
     fn locate(&self, error: DecodeError) -> DecodeError {
-        let error = error.with_section_advice(self.key_path, self.node);
-        error.at(self.key_path, self.position, self.cause)
+        if let (Some(_), KeyPath::Key(_, name)) = (self.placeholder, self.key_path) {
+            return DecodeError::missing(name);
+        }
+        let error = error.with_section_advice(&self.key_path, self.node);
+        error.at(&self.key_path, self.position, self.cause)
     }
 
     fn located<T>(&self, result: Result<T, DecodeError>) -> Result<T, DecodeError> {
@@ -63,13 +66,14 @@ impl<'a> NodeDeserializer<'a> {
 
     /// Any scalar except null.
     fn text(&self) -> Option<&'a str> {
-        self.node.as_text().filter(|_| !self.node.is_null())
+        self.placeholder.or_else(|| self.node.as_text().filter(|_| !self.node.is_null()))
     }
 
     /// A list whose elements are all commented out is empty. One word stands for a list of it;
     /// `a, b` does not, because it would silently be one element.
     fn elements(self) -> Option<Elements<'a>> {
         let elements: &[Node] = match &self.node.kind {
+            _ if self.placeholder.is_some() => &[],
             Kind::Sequence(elements) => elements,
             _ if self.node.is_null() => &[],
             Kind::Scalar(scalar) if matches!(scalar.resolve(), Resolved::Text(text) if is_word(text)) => {
@@ -83,6 +87,7 @@ impl<'a> NodeDeserializer<'a> {
     /// A section whose keys are all commented out is empty.
     fn entries(self) -> Option<Entries<'a>> {
         match &self.node.kind {
+            _ if self.placeholder.is_some() => None,
             Kind::Mapping(entries) => Some(Entries::new(self, entries)),
             _ => self.node.is_null().then(|| Entries::new(self, &[])),
         }
@@ -90,6 +95,9 @@ impl<'a> NodeDeserializer<'a> {
 
     fn visit<'de, V: Visitor<'de>>(&self, visitor: V) -> Result<V::Value, DecodeError> {
         match &self.node.kind {
+            _ if self.placeholder.is_some() => {
+                Err(DecodeError::invalid_type(Unexpected::Unit, &visitor))
+            }
             Kind::Sequence(elements) => {
                 visitor.visit_seq(Elements { parent: *self, rest: elements.iter().enumerate() })
             }
@@ -132,7 +140,7 @@ fn visit_integer<'de, V: Visitor<'de>>(number: i128, visitor: V) -> Result<V::Va
     }
 }
 
-impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
+impl<'de> Deserializer<'de> for &NodeDeserializer<'_> {
     type Error = DecodeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -225,12 +233,11 @@ struct Elements<'a> {
     rest: std::iter::Enumerate<slice::Iter<'a, Node>>,
 }
 
-impl<'a> Elements<'a> {
-    /// The next element and its key path.
-    fn advance(&mut self) -> Option<(&'a Node, KeyPath<'a>)> {
+impl Elements<'_> {
+    fn advance(&mut self) -> Option<NodeDeserializer<'_>> {
         let skipped = self.parent.skipped;
         let (index, node) = self.rest.find(|(_, node)| !skipped.contains(node))?;
-        Some((node, self.parent.key_path.index(index)))
+        Some(NodeDeserializer::new(node, self.parent.key_path.index(index), skipped))
     }
 }
 
@@ -241,9 +248,8 @@ impl<'de> SeqAccess<'de> for Elements<'_> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, DecodeError> {
-        let Some((node, key_path)) = self.advance() else { return Ok(None) };
-        let element = self.parent.child(node, &key_path);
-        match seed.deserialize(element) {
+        let Some(element) = self.advance() else { return Ok(None) };
+        match seed.deserialize(&element) {
             Ok(value) => Ok(Some(value)),
             Err(error) => Err(element.locate(error)),
         }
@@ -256,28 +262,45 @@ struct Entries<'a> {
     rest: slice::Iter<'a, (Node, Node)>,
     current: Option<&'a (Node, Node)>,
     placeholders: slice::Iter<'a, String>,
-    placeholder: Option<&'a str>,
+    placeholder: &'a str,
 }
 
 impl<'a> Entries<'a> {
     fn new(parent: NodeDeserializer<'a>, entries: &'a [(Node, Node)]) -> Self {
         let placeholders = parent.skipped.placeholders(parent.cause).iter();
-        Self { parent, rest: entries.iter(), current: None, placeholders, placeholder: None }
+        Self { parent, rest: entries.iter(), current: None, placeholders, placeholder: "" }
     }
 
-    /// Moves to the next entry and returns its key and key path, or else to the next placeholder.
-    fn advance(&mut self) -> Option<(&'a Node, KeyPath<'a>)> {
+    /// Moves to the next entry, or else to the next placeholder.
+    fn advance(&mut self) -> Option<()> {
         let skipped = self.parent.skipped;
         self.current = self.rest.find(|(key, _)| !skipped.contains(key));
-        let Some((key, _)) = self.current else {
-            self.placeholder = self.placeholders.next().map(String::as_str);
-            return None;
-        };
-        Some((key, self.key_path(key)))
+        if self.current.is_none() {
+            self.placeholder = self.placeholders.next()?;
+        }
+        Some(())
     }
 
-    fn key_path(&self, key: &'a Node) -> KeyPath<'a> {
-        self.parent.key_path.key(key.as_text().unwrap_or("?"))
+    fn key(&self) -> NodeDeserializer<'_> {
+        let Some((key, _)) = self.current else {
+            let key_path = self.parent.key_path.key(self.placeholder);
+            return NodeDeserializer {
+                key_path,
+                placeholder: Some(self.placeholder),
+                ..self.parent
+            };
+        };
+        let key_path = self.parent.key_path.key(key.as_text().unwrap_or("?"));
+        NodeDeserializer::new(key, key_path, self.parent.skipped)
+    }
+
+    fn value(&self) -> NodeDeserializer<'_> {
+        match self.current {
+            Some((key, node)) => {
+                NodeDeserializer { node, position: node.position_under(key), ..self.key() }
+            }
+            None => NodeDeserializer { placeholder: Some(""), ..self.key() },
+        }
     }
 
     /// A key that is already present is not the one that was meant, so its own errors still count.
@@ -297,12 +320,9 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, DecodeError> {
-        let Some((key, key_path)) = self.advance() else {
-            let Some(name) = self.placeholder else { return Ok(None) };
-            return Ok(Some(seed.deserialize(StrDeserializer::<DecodeError>::new(name))?));
-        };
-        let key = self.parent.child(key, &key_path);
-        match seed.deserialize(key) {
+        let Some(()) = self.advance() else { return Ok(None) };
+        let key = self.key();
+        match seed.deserialize(&key) {
             Ok(value) => Ok(Some(value)),
             Err(error) => Err(self.without_taken_suggestion(key.locate(error))),
         }
@@ -312,44 +332,16 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         &mut self,
         seed: V,
     ) -> Result<V::Value, DecodeError> {
-        if let Some(name) = self.placeholder.take() {
-            let Ok(value) = seed.deserialize(Placeholder) else {
-                return Err(DecodeError::missing(name));
-            };
-            return Ok(value);
+        let value = self.value();
+        value.located(seed.deserialize(&value))
+    }
+
+    /// The provided method would compile three more functions for every type of field.
+    fn next_value<V: Deserialize<'de>>(&mut self) -> Result<V, DecodeError> {
+        let value = self.value();
+        match V::deserialize(&value) {
+            Ok(decoded) => Ok(decoded),
+            Err(error) => Err(value.locate(error)),
         }
-        let Some((key, node)) = self.current else {
-            return Err(DecodeError::custom(
-                "internal error: the YAML decoder read a value before its key",
-            ));
-        };
-        let (key_path, position) = (self.key_path(key), node.position_under(key));
-        let value = NodeDeserializer { node, position, ..self.parent.child(key, &key_path) };
-        value.located(seed.deserialize(value))
-    }
-}
-
-/// An empty string or list in place of a missing key, so that the rest of its section can be
-/// validated.
-struct Placeholder;
-
-impl<'de> Deserializer<'de> for Placeholder {
-    type Error = DecodeError;
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        Err(DecodeError::invalid_type(Unexpected::Unit, &visitor))
-    }
-
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        visitor.visit_str("")
-    }
-
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        visitor.visit_seq(SeqDeserializer::new(std::iter::empty::<()>()))
-    }
-
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str bytes byte_buf option unit
-        unit_struct newtype_struct tuple tuple_struct map struct enum identifier ignored_any
     }
 }

@@ -81,14 +81,8 @@ fn decode_rest<T: DeserializeOwned>(
 ) -> Option<T> {
     let rounds = (NODES_VISITED_MAX / document.nodes.max(1)).min(ROUNDS_MAX);
     for _ in 0..rounds {
-        let root = NodeDeserializer {
-            node: &document.root,
-            position: document.root.position,
-            key_path: &KeyPath::Root,
-            cause: &document.root,
-            skipped,
-        };
-        let ErrorDetails { message, help, missing, at, .. } = match T::deserialize(root) {
+        let root = NodeDeserializer::new(&document.root, KeyPath::Root, skipped);
+        let ErrorDetails { message, help, missing, at, .. } = match T::deserialize(&root) {
             Ok(value) => return Some(value),
             Err(DecodeError(fault)) => *fault,
         };
@@ -123,8 +117,9 @@ pub(crate) fn decode_node<T: DeserializeOwned>(
     key_path: &KeyPath<'_>,
 ) -> Result<T, Issue> {
     let skipped = Skipped::default();
-    let root = NodeDeserializer { node, position, key_path, cause: node, skipped: &skipped };
-    T::deserialize(root).map_err(|DecodeError(fault)| {
+    let mut root = NodeDeserializer::new(node, *key_path, &skipped);
+    root.position = position;
+    T::deserialize(&root).map_err(|DecodeError(fault)| {
         let ErrorDetails { message, help, at, .. } = *fault;
         let mut issue = document.issue_at(position, key_path, message);
         if let Some(at) = at {

@@ -54,7 +54,7 @@ const SIZE_UNITS: [(&str, u64); 5] =
     [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
 /// A length of time: whole numbers with the units `d`, `h`, `m`, `s` and `ms`, longest first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd)]
 pub struct HumanDuration(pub Duration);
 
 /// A length of time after which something ends, or `off`.
@@ -78,7 +78,7 @@ pub struct Rate {
 }
 
 /// A number of bytes: a whole number, alone or with a unit such as `KiB` or `MB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub(crate) struct ByteSize(pub(crate) u64);
 
 impl HumanDuration {

@@ -1,15 +1,16 @@
 //! The raw `acme` section of the edge's `tls`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::ChallengeKind;
 
 /// A certificate from an ACME CA.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAcme {
-    /// DNS names of the certificate, without wildcards. Required. Range: 1 to 100 entries.
+    /// DNS names of the certificate, without wildcards. Required. Range: 1 to {ACME_HOSTS_MAX}
+    /// entries.
     ///
     /// An entry can contain `${env:NAME}` and `${file:PATH}`, and so can `directory` and `email`.
     pub(crate) hosts: Vec<String>,
@@ -32,7 +33,8 @@ pub(crate) struct RawAcme {
     /// External account binding, which CAs such as ZeroSSL and Google require. Default: none.
     pub(crate) external_account: Option<RawExternalAccount>,
     /// Secrets of at least 32 bytes, as `${file:PATH}` or `${env:NAME}`. The first encrypts the
-    /// stored private keys, and all decrypt them. Default: none. Range: at most 8 entries.
+    /// stored private keys, and all decrypt them. Default: none. Range: at most {SEALING_KEYS_MAX}
+    /// entries.
     ///
     /// Without them, a cluster uses `cluster.secret`, and a single node the file `acme.key` that it
     /// creates in `node.data_dir`. That key always decrypts too.
@@ -56,8 +58,8 @@ impl Default for RawAcme {
 }
 
 /// Credentials from the CA's console.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawExternalAccount {
     /// The key's ID. Required.

@@ -1,32 +1,29 @@
 //! Raw edge actions, part of `routes`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::RawStickyCookie;
+use super::bounded::{Bounded, DAY, Integer, MINUTE, Millis};
 use super::traffic::{RawBreaker, RawFallback, RawMirror, RawVersion};
-use super::{Range, RawStickyCookie, range};
-use crate::quantity::{HumanDuration, SizeLimit, Timeout};
+use crate::quantity::{SizeLimit, Timeout};
 
-pub(crate) const BODY_BYTES: Range = range(0, 1 << 40);
 const DEFAULT_BODY_BYTES: u64 = 10 << 20;
 pub(crate) const REDIRECTS: [u64; 5] = [301, 302, 303, 307, 308];
-pub(crate) const STATUSES: Range = range(200, 599);
-pub(crate) const CORS_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The status of a final response.
+pub(crate) type Status = Integer<200, 599>;
 
 /// Forwarding to an upstream.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct RawForward {
     /// Name of an entry in `upstreams`. Set either this key or `split`. Default: none.
-    #[serde(default)]
     pub(crate) service: String,
-    /// Upstreams that share the route's requests by weight:
-    /// `[{service: shop, weight: 95}, {service: shop-next, weight: 5}]`. Default: none. Range: at
-    /// most 16 entries.
-    #[serde(default)]
+    /// Upstreams that share the route's requests by weight: `[{service: shop, weight: 95},
+    /// {service: shop-next, weight: 5}]`. Default: none. Range: at most {VERSIONS_MAX} entries.
     pub(crate) split: Vec<RawVersion>,
     /// Value that keeps a client on one version in a split or rollout: `user`, `client`,
     /// `header:NAME`, `cookie:NAME`, `address` or `none`. Default: `user`.
@@ -36,30 +33,25 @@ pub(crate) struct RawForward {
     ///
     /// The version follows from a hash of the value, so all edges agree. A client
     /// keeps its version while that version's share grows.
-    #[serde(default = "sticky")]
     pub(crate) sticky: String,
     /// Cookie that the edge sets to keep a browser on one version. It replaces `sticky`. `{}` uses
     /// the defaults. Default: none.
-    #[serde(default)]
     pub(crate) sticky_cookie: Option<RawStickyCookie>,
     /// Leaves an upstream out of `split` while none of its endpoints is healthy, or its
     /// `circuit_breaker` here is open. Default: false.
     ///
     /// Only that upstream's clients move, and they return with it. An upstream with weight 0 gets
     /// none of them. If all upstreams are unhealthy, the weights apply.
-    #[serde(default)]
     pub(crate) skip_unhealthy: bool,
     /// Sends copies of requests to another upstream and discards its responses. `mirror: next` is
     /// short for `mirror: {service: next}`. Default: none.
     ///
     /// See `docs/canary.md#mirror-requests`.
-    #[serde(default)]
     pub(crate) mirror: Option<RawMirror>,
     /// Circuit breaker for this route, in addition to the endpoints' breakers. `{}` uses the
     /// defaults. Default: none.
     ///
     /// Responses that break off count only towards `error_percent` here.
-    #[serde(default)]
     pub(crate) circuit_breaker: Option<RawBreaker>,
     /// Replaces the 502 or 503 when no endpoint can take the request. Set either `service` or
     /// `direct_response`. Default: none.
@@ -67,7 +59,6 @@ pub(crate) struct RawForward {
     /// It applies if the breakers are open, `max_requests` is reached, or no endpoint passes its
     /// health checks or accepts a connection. It never applies to WebSocket requests, or to a
     /// request that an endpoint may have processed.
-    #[serde(default)]
     pub(crate) fallback: Option<RawFallback>,
     /// Path and query sent to the upstream, such as `/orders?user_id=:id`. `:NAME` and a trailing
     /// `*` insert the parts captured by `match.path`. Default: the normalized request path.
@@ -78,70 +69,70 @@ pub(crate) struct RawForward {
     /// A parameter must fill a whole segment or query value. The client's query parameters are
     /// kept, except those that this key sets, in any spelling. A request whose new path would be
     /// ambiguous gets 400 (`target`).
-    #[serde(default)]
     pub(crate) path: String,
     /// Undoes `path` and `host` in the response's `Location`, `Content-Location`, `Refresh` and
     /// `Set-Cookie`. Default: false.
     ///
     /// See `docs/edge.md#redirects-and-cookies`.
-    #[serde(default)]
     pub(crate) reverse_rewrite: bool,
     /// Method sent to the upstream, in upper case. Default: the client's method.
-    #[serde(default)]
     pub(crate) method: String,
     /// `Host` header sent to the upstream. Default: the upstream's `host`, or else the client's.
-    #[serde(default)]
     pub(crate) host: String,
-    /// Maximum size of a request body, or `off`. Larger requests get 413. Default: 10MiB. Range: 0
-    /// to 1TiB.
+    /// Maximum size of a request body, or `off`. Larger requests get 413. Default: 10MiB.
     ///
     /// Without this key, the default applies to each message of a gRPC call to HTTP/2 upstreams. A
     /// size that you write applies to the whole call. A body that limits read can have 128 MiB at
     /// most.
-    #[serde(default = "body_bytes_max")]
-    #[cfg_attr(test, schemars(range(min = BODY_BYTES.min, max = BODY_BYTES.max)))]
-    pub(crate) max_body_size: SizeLimit,
+    pub(crate) max_body_size: Bounded<SizeLimit, 0, { 1 << 40 }, DEFAULT_BODY_BYTES>,
     /// Protocols beside WebSocket to which a request may switch with `Upgrade`, such as `SPDY/3.1`
-    /// for `kubectl exec`. Default: none. Range: at most 16 entries.
+    /// for `kubectl exec`. Default: none. Range: at most {UPGRADES_MAX} entries.
     ///
     /// They need `protocol: http1`, and the request's body can have 64 KiB. The edge checks only
     /// that request, so protocols for further HTTP requests, such as `h2c`, cannot be listed.
-    #[serde(default)]
     pub(crate) upgrades: Vec<String>,
     /// Replaces the upstream's `timeout` and `per_try_timeout`. 0s keeps the upstream's values.
-    /// `off` disables both, for long polling and event streams. Default: 0s. Range: 0s to 10m, or
-    /// `off`.
+    /// `off` disables both, for long polling and event streams. Default: 0s.
     ///
     /// The timeouts for connecting and for slow clients still apply.
-    #[serde(default = "of_upstream")]
-    pub(crate) timeout: Timeout,
+    pub(crate) timeout: Bounded<Timeout, 0, { 10 * MINUTE }>,
 }
 
-fn sticky() -> String {
-    "user".to_owned()
+impl Default for RawForward {
+    fn default() -> Self {
+        Self {
+            service: String::new(),
+            split: Vec::new(),
+            sticky: "user".to_owned(),
+            sticky_cookie: None,
+            skip_unhealthy: false,
+            mirror: None,
+            circuit_breaker: None,
+            fallback: None,
+            path: String::new(),
+            reverse_rewrite: false,
+            method: String::new(),
+            host: String::new(),
+            max_body_size: Bounded::default(),
+            upgrades: Vec::new(),
+            timeout: Bounded::default(),
+        }
+    }
 }
 
 impl RawForward {
     /// `max_body_size`, if it is below the default.
     pub(crate) fn reduced_body_size(&self) -> Option<u64> {
-        match self.max_body_size {
+        match self.max_body_size.unchecked {
             SizeLimit::Bytes(bytes) if bytes < DEFAULT_BODY_BYTES => Some(bytes),
             _ => None,
         }
     }
 }
 
-const fn body_bytes_max() -> SizeLimit {
-    SizeLimit::Bytes(DEFAULT_BODY_BYTES)
-}
-
-const fn of_upstream() -> Timeout {
-    Timeout::After(HumanDuration(Duration::ZERO))
-}
-
 /// A redirect.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRedirect {
     /// Target scheme: `http` or `https`. Default: the request's scheme.
@@ -165,27 +156,20 @@ impl Default for RawRedirect {
 }
 
 /// A fixed response.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Default, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawReply {
-    /// Status code. Default: 200. Range: 200 to 599.
-    #[cfg_attr(test, schemars(range(min = STATUSES.min, max = STATUSES.max)))]
-    pub(crate) status: u64,
+    /// Status code. Default: 200.
+    pub(crate) status: Status,
     /// Response body. It is sent as JSON if it starts with `{` or `[`, and as text otherwise.
     /// Default: none.
     pub(crate) body: String,
 }
 
-impl Default for RawReply {
-    fn default() -> Self {
-        Self { status: 200, body: String::new() }
-    }
-}
-
 /// Header edits, applied in the order of the fields.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHeaderEdits {
     /// Headers to remove. Default: none.
@@ -212,8 +196,8 @@ pub(crate) struct RawHeaderEdits {
 }
 
 /// A CORS policy.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCors {
     /// Allowed origins, such as `https://shop.example`, `https://*.shop.example` or `*`. Required.
@@ -238,26 +222,13 @@ pub(crate) struct RawCors {
     /// Use it only with named origins: with `*`, any site could act for a signed-in user.
     /// `tollgate check` warns about such patterns.
     pub(crate) credentials: bool,
-    /// Time for which browsers may cache a preflight response. Default: 10m. Range: 0s to 1d.
-    pub(crate) max_age: HumanDuration,
-}
-
-impl Default for RawCors {
-    fn default() -> Self {
-        Self {
-            origins: Vec::new(),
-            methods: Vec::new(),
-            headers: Vec::new(),
-            expose: Vec::new(),
-            credentials: false,
-            max_age: HumanDuration(Duration::from_secs(600)),
-        }
-    }
+    /// Time for which browsers may cache a preflight response. Default: 10m.
+    pub(crate) max_age: Millis<0, DAY, { 10 * MINUTE }>,
 }
 
 /// Deprecation headers of a route.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawDeprecated {
     /// Date of deprecation, such as `2026-01-31`, sent in `Deprecation` (RFC 9745). Required.

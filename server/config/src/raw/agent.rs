@@ -1,19 +1,17 @@
 //! The raw `agent` section.
 
-use std::time::Duration;
+use serde::Deserialize;
 
-use serde::{Deserialize, Serialize};
-
+use super::bounded::{Bounded, DAY, Millis, SECOND};
 use super::{OFF, RawForwardAuth, RawUpstreamTls};
-use crate::quantity::HumanDuration;
 
 /// Settings of the sidecar, `tollgate agent`.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAgent {
     /// gRPC listeners of the nodes, as `HOST:PORT`. An agent needs at least one. Default: none.
-    /// Range: at most 1000 entries.
+    /// Range: at most {ENDPOINTS_MAX} entries.
     ///
     /// An entry can contain `${env:NAME}` and `${file:PATH}`.
     ///
@@ -33,7 +31,7 @@ pub(crate) struct RawAgent {
     /// the decision API over gRPC. Default: `127.0.0.1:8081`.
     pub(crate) address: String,
     /// Path of a Unix socket (mode 0660) that replaces `address`, relative to this file. Default:
-    /// none. Range: at most 107 bytes.
+    /// none. Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
     pub(crate) socket: String,
     /// The agent's HTTP listener, for the JSON API and forward auth.
     pub(crate) http: RawAgentHttp,
@@ -44,16 +42,16 @@ pub(crate) struct RawAgent {
     /// Lets the agent's callers lease parts of its leases. Default: false.
     pub(crate) grant_leases: bool,
     /// Time for which the agent accepts cached API keys without contact to a node. 0s disables the
-    /// limit. Default: 2s. Range: 0s to 1d.
+    /// limit. Default: 2s.
     ///
     /// After that time, requests with API keys get 503. On an agent, this key replaces
     /// `authorization.max_staleness`.
-    pub(crate) max_staleness: HumanDuration,
+    pub(crate) max_staleness: Millis<0, DAY, { 2 * SECOND }>,
 }
 
 /// The agent's HTTP listener.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAgentHttp {
     /// Loopback address and port. `off` disables the listener. Default: `off`.
@@ -63,8 +61,8 @@ pub(crate) struct RawAgentHttp {
 }
 
 /// The agent's admin listener.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAgentAdmin {
     /// IP address and port. Default: `127.0.0.1:6070`.
@@ -82,7 +80,7 @@ impl Default for RawAgent {
             http: RawAgentHttp::default(),
             admin: RawAgentAdmin::default(),
             grant_leases: false,
-            max_staleness: HumanDuration(Duration::from_secs(2)),
+            max_staleness: Bounded::default(),
         }
     }
 }

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::quantity::{HumanDuration, Rate};
+use super::bounded::{Bounded, DAY, Millis, SECOND};
+use crate::quantity::Rate;
 
-pub(crate) const STALENESS_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 pub(crate) const WRONG_KEYS_WINDOW: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
 
 /// Settings that apply to all routes.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAuthorization {
     /// Identity headers sent to upstreams, each mapped to its source. Clients cannot set these
@@ -55,29 +55,29 @@ pub(crate) struct RawAuthorization {
     /// If the key is absent and the field would evade a guard, `tollgate check` warns.
     pub(crate) form_methods: bool,
     /// Named limits charged for every request, before routing and authentication. They cannot read
-    /// the identity, the route, path parameters or the body. Default: none. Range: at most 16
-    /// entries.
+    /// the identity, the route, path parameters or the body. Default: none. Range: at most
+    /// {ROUTE_LIMITS_MAX} entries.
     pub(crate) limits: Vec<String>,
-    /// Named limits charged for each invalid credential. They can read the same values as
-    /// `limits`. Default: none. Range: at most 16 entries.
+    /// Named limits charged for each invalid credential. They can read the same values as `limits`.
+    /// Default: none. Range: at most {ROUTE_LIMITS_MAX} entries.
     ///
     /// A client that reaches one is rejected even with a valid credential. Many clients can share
     /// an address, so set these limits generously. Concurrent requests can each get one extra
     /// attempt.
     pub(crate) failed_limits: Vec<String>,
     /// Client addresses and networks that no limit of a route or of this section counts. Blocks
-    /// still apply. Default: none. Range: at most 1000 entries.
+    /// still apply. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     pub(crate) exempt: Vec<String>,
     /// Creation, storage and brute-force protection of API keys.
     pub(crate) api_keys: RawApiKeys,
     /// Time without contact to the cluster after which a node rejects API keys and admin tokens
-    /// with 503. 0s disables the check. Default: 10s. Range: 0s to 1d.
+    /// with 503. 0s disables the check. Default: 10s.
     ///
     /// JWTs are rejected only if their provider has `strict_revocation`. The admin socket keeps
     /// working.
-    pub(crate) max_staleness: HumanDuration,
+    pub(crate) max_staleness: Millis<0, DAY, { 10 * SECOND }>,
     /// Revoked JWTs. Each entry has `issuer` and either `id`, or `user` and `issued_before`.
-    /// Default: none. Range: at most 100000 entries.
+    /// Default: none. Range: at most {REVOCATIONS_MAX} entries.
     ///
     /// `tollgate revocations create` does the same without a configuration change.
     pub(crate) revoked: Vec<RawRevocation>,
@@ -116,7 +116,7 @@ impl Default for RawAuthorization {
             failed_limits: Vec::new(),
             exempt: Vec::new(),
             api_keys: RawApiKeys::default(),
-            max_staleness: HumanDuration(Duration::from_secs(10)),
+            max_staleness: Bounded::default(),
             revoked: Vec::new(),
             on_route_mismatch: RawRouteMismatch::default(),
             log: RawDecisionLog::default(),
@@ -125,15 +125,15 @@ impl Default for RawAuthorization {
 }
 
 /// Creation, storage and brute-force protection of API keys.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawApiKeys {
     /// Prefix of new keys, by which secret scanners recognize them. It consists of letters, digits
     /// and inner underscores. Default: `tg`. Range: 1 to 32 characters.
     pub(crate) prefix: String,
     /// Secrets of at least 16 bytes for hashing API keys, each as `${file:PATH}` or `${env:NAME}`.
-    /// Every node needs the same list. Default: none. Range: at most 4 entries.
+    /// Every node needs the same list. Default: none. Range: at most {PEPPERS_MAX} entries.
     ///
     /// See `docs/identity.md#storage`.
     ///
@@ -166,8 +166,8 @@ impl Default for RawApiKeys {
 }
 
 /// Response to a revoked API key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawRevokedKey {
     /// Status 403.
@@ -201,8 +201,8 @@ pub(crate) enum RawPathTolerance {
 }
 
 /// Handling of a route that differs between a standalone edge and a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawRouteMismatch {
     /// The node uses its newest route with the same ID, or returns 404 if it has none. Edges do
@@ -214,8 +214,8 @@ pub(crate) enum RawRouteMismatch {
 }
 
 /// Decisions that are logged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawDecisionLog {
     /// No decisions.
@@ -228,8 +228,8 @@ pub(crate) enum RawDecisionLog {
 }
 
 /// A revocation of one JWT, or of a user's JWTs.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawRevocation {
     /// The `iss` claim of the revoked JWTs. Required.
@@ -247,8 +247,8 @@ pub(crate) struct RawRevocation {
 }
 
 /// Authorization over HTTP for external proxies.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawForwardAuth {
     /// Addresses and networks of proxies that may call `/auth/forward`, `/auth/nginx` and
@@ -270,8 +270,8 @@ pub(crate) struct RawForwardAuth {
 }
 
 /// Handling of requests that contain a reserved header.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawReservedHeaders {
     /// The request gets 400, unless the header has the value that Tollgate would set.

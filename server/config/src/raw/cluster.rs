@@ -1,32 +1,18 @@
 //! The raw `cluster` section.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tollgate_raft::meta::{GROUPS_MAX, LEVEL_MAX};
-use tollgate_raft::network::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 
-use super::{Range, range};
-use crate::quantity::HumanDuration;
+use super::bounded::{DAY, Integer, MINUTE, Millis, SECOND};
 
-pub(crate) const GROUPS: Range = range(1, GROUPS_MAX as u64);
 /// Odd for a clear majority, and no more than a decision needs.
 pub(crate) const REPLICAS: [usize; 2] = [3, 5];
-pub(crate) const FEATURE_LEVEL: Range = range(0, LEVEL_MAX as u64);
-/// Bytes of the peers' secret.
-pub(crate) const SECRET_BYTES: Range = range(SECRET_BYTES_MIN as u64, SECRET_BYTES_MAX as u64);
-pub(crate) const HEARTBEAT: RangeInclusive<Duration> =
-    Duration::from_millis(10)..=Duration::from_secs(5);
-pub(crate) const ELECTION: RangeInclusive<Duration> =
-    Duration::from_millis(50)..=Duration::from_secs(60);
-pub(crate) const REMOVE_AFTER: RangeInclusive<Duration> =
-    Duration::from_secs(1)..=Duration::from_secs(86_400);
 
 /// Nodes that share counters, API keys and revocations.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCluster {
     /// This node's member name. `--node` and `TOLLGATE_NODE` override it. Default: none.
@@ -41,7 +27,7 @@ pub(crate) struct RawCluster {
     /// See `docs/cluster.md#join-automatically`.
     pub(crate) auto_join: RawAutoJoin,
     /// Shared secret that authenticates members, as `${file:PATH}` or `${env:NAME}`. Needed with
-    /// `members`. Default: none. Range: 16 to 1024 bytes.
+    /// `members`. Default: none. Range: {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes.
     ///
     /// The path is relative to this file, and trailing newlines are ignored. A literal secret is
     /// rejected.
@@ -63,13 +49,12 @@ pub(crate) struct RawCluster {
     /// If the member's `address` has a host name, the default is `[::]` with that port.
     pub(crate) listen: String,
     /// Number of Raft groups that share the counters, each with its own leader. Default: 3, or 6
-    /// with `replicas`. Range: 1 to 32.
+    /// with `replicas`.
     ///
     /// It takes effect when the cluster bootstraps, or restores a backup. See
     /// `docs/scaling.md#add-groups`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "u64", range(min = GROUPS.min, max = GROUPS.max)))]
-    pub(crate) groups: Option<u64>,
+    pub(crate) groups: Option<Integer<1, { GROUPS_MAX as u64 }>>,
     /// Number of members that store each counter: 3 or 5. Default: all members.
     ///
     /// A reload applies it once all members have the same value. Removing the key keeps the last
@@ -84,10 +69,10 @@ pub(crate) struct RawCluster {
     /// letters, digits, `-`, `_` and `.`. Without this key, `TOLLGATE_ZONE` applies.
     pub(crate) zone: String,
     /// How long a member may be unreachable before its replicas are rebuilt on other members. Needs
-    /// `replicas`. Default: 1m. Range: 1s to 1d.
+    /// `replicas`. Default: 1m.
     ///
     /// It also applies to a member that cannot write to its disk, and to a move without progress.
-    pub(crate) replace_after: HumanDuration,
+    pub(crate) replace_after: Millis<SECOND, DAY, MINUTE>,
     /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
     /// `memory`.
     ///
@@ -99,59 +84,40 @@ pub(crate) struct RawCluster {
     /// See `docs/cluster.md#durability`.
     pub(crate) data_dir: String,
     /// Highest feature level that this node accepts. 0 accepts all levels that it supports.
-    /// Default: 0. Range: 0 to 17.
+    /// Default: 0.
     ///
     /// See `docs/operations.md#upgrade`.
-    #[cfg_attr(test, schemars(range(min = FEATURE_LEVEL.min, max = FEATURE_LEVEL.max)))]
-    pub(crate) max_feature_level: u64,
-    /// Interval between a leader's heartbeats. Default: 30ms. Range: 10ms to 5s.
+    pub(crate) max_feature_level: Integer<0, { LEVEL_MAX as u64 }>,
+    /// Interval between a leader's heartbeats. Default: 30ms.
     ///
     /// An idle member sends only every third heartbeat.
-    pub(crate) heartbeat_interval: HumanDuration,
+    pub(crate) heartbeat_interval: Millis<10, { 5 * SECOND }, 30>,
     /// Election timeout. Followers elect a new leader after three to four times this long without a
-    /// heartbeat. Default: 100ms plus two round trips to the farthest member. Range: 50ms to 60s.
+    /// heartbeat. Default: 100ms plus two round trips to the farthest member.
     ///
     /// It must be at least three times `heartbeat_interval`, and the default grows to fit.
     /// `tollgate status` warns of a value that is too short for the network.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "HumanDuration"))]
-    pub(crate) election_timeout: Option<HumanDuration>,
+    pub(crate) election_timeout: Option<Millis<50, MINUTE>>,
     /// Names of the members that lead the Raft groups while they are healthy. Default: all members.
     ///
     /// Set the same list on all members. See `docs/regions.md#place-the-leaders`.
     pub(crate) preferred_leaders: Vec<String>,
 }
 
-impl Default for RawCluster {
-    fn default() -> Self {
-        Self {
-            node: String::new(),
-            members: BTreeMap::new(),
-            auto_join: RawAutoJoin::default(),
-            secret: RawSecrets::One(String::new()),
-            tls: RawClusterTls::default(),
-            listen: String::new(),
-            groups: None,
-            replicas: None,
-            zone: String::new(),
-            replace_after: HumanDuration(Duration::from_secs(60)),
-            max_feature_level: 0,
-            durability: RawDurability::Memory,
-            data_dir: String::new(),
-            heartbeat_interval: HumanDuration(Duration::from_millis(30)),
-            election_timeout: None,
-            preferred_leaders: Vec::new(),
-        }
-    }
-}
-
 /// One secret, or two during a rotation.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(untagged, expecting = "expected `${file:PATH}` or `${env:NAME}`, or a list of two")]
 pub(crate) enum RawSecrets {
     One(String),
     Several(Vec<String>),
+}
+
+impl Default for RawSecrets {
+    fn default() -> Self {
+        Self::One(String::new())
+    }
 }
 
 impl RawSecrets {
@@ -164,39 +130,33 @@ impl RawSecrets {
 }
 
 /// Members that join and leave by themselves.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAutoJoin {
     /// Address of a node that `members` does not list, as `HOST:PORT` with `{name}` for its name.
     /// Setting it turns automatic joining on. Default: none.
     pub(crate) address: String,
     /// How long an unlisted member may be unreachable before the cluster removes it. Default: 1m.
-    /// Range: 1s to 1d.
     ///
     /// It also applies to a member that cannot write to its disk.
-    pub(crate) remove_after: HumanDuration,
-}
-
-impl Default for RawAutoJoin {
-    fn default() -> Self {
-        Self { address: String::new(), remove_after: HumanDuration(Duration::from_secs(60)) }
-    }
+    pub(crate) remove_after: Millis<SECOND, DAY, MINUTE>,
 }
 
 /// Where counters are stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RawDurability {
+    #[default]
     Memory,
     Os,
     Disk,
 }
 
 /// Mutual TLS between members.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawClusterTls {
     /// PEM file with this member's certificate chain, leaf first. Default: none.
@@ -221,8 +181,8 @@ pub(crate) struct RawClusterTls {
 }
 
 /// What a member with a certificate still does in plaintext.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RawPlaintext {
     Send,
@@ -232,8 +192,8 @@ pub(crate) enum RawPlaintext {
 }
 
 /// A cluster member.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawMember {
     /// Address at which peers reach this member, as `HOST:PORT`. Required.
@@ -247,8 +207,8 @@ pub(crate) struct RawMember {
 }
 
 /// Listener addresses of one member.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawMemberListeners {
     /// IP address and port of this member's gRPC listener. Default: `listeners.grpc.address`.

@@ -1,27 +1,22 @@
 //! Raw response composition and body transforms, part of `routes`.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::RawHeaderEdits;
+use super::bounded::{Bounded, MINUTE, Millis, SECOND};
 use super::traffic::RawBreaker;
-use super::{Range, RawHeaderEdits, range};
-use crate::quantity::{HumanDuration, SizeLimit};
-
-pub(crate) const TRANSFORM_BYTES: Range = range(1, 16 << 20);
-pub(crate) const COMPOSE_TIMEOUT: RangeInclusive<Duration> =
-    Duration::from_millis(1)..=Duration::from_secs(10 * 60);
+use crate::quantity::SizeLimit;
 
 /// A response combined from several upstreams.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCompose {
     /// Upstream requests. They run concurrently, except that a subrequest waits for the earlier
-    /// subrequests that it refers to. Required. Range: 1 to 16 entries.
+    /// subrequests that it refers to. Required. Range: 1 to {LEGS_MAX} entries.
     ///
     /// Results are merged in file order. At the same location, objects are merged; otherwise the
     /// later subrequest wins, unless it sets `on_conflict`. A 2xx response without a body becomes `null`.
@@ -31,9 +26,9 @@ pub(crate) struct RawCompose {
     /// a subrequest that writes gets the conditional headers of a client's write. All subrequests
     /// are cancelled if the client disconnects.
     pub(crate) requests: Vec<RawLeg>,
-    /// Timeout for all subrequests together. Default: 10s. Range: 1ms to 10m.
-    #[serde(default = "compose_timeout")]
-    pub(crate) timeout: HumanDuration,
+    /// Timeout for all subrequests together. Default: 10s.
+    #[serde(default)]
+    pub(crate) timeout: Millis<1, { 10 * MINUTE }, { 10 * SECOND }>,
     /// JSON pointer at which the response lists failed optional subrequests. `off` omits the list.
     /// Default: `/errors`.
     ///
@@ -42,18 +37,9 @@ pub(crate) struct RawCompose {
     #[serde(default = "errors")]
     pub(crate) errors: String,
     /// Maximum size of a request body that a subrequest forwards. Larger requests get 413. Default:
-    /// 1MiB. Range: 1 to 16MiB.
-    #[serde(default = "body_bytes_max")]
-    #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
-    pub(crate) max_body_size: SizeLimit,
-}
-
-const fn body_bytes_max() -> SizeLimit {
-    SizeLimit::Bytes(1 << 20)
-}
-
-const fn compose_timeout() -> HumanDuration {
-    HumanDuration(Duration::from_secs(10))
+    /// 1MiB.
+    #[serde(default)]
+    pub(crate) max_body_size: Bounded<SizeLimit, 1, { 16 << 20 }, { 1 << 20 }>,
 }
 
 fn errors() -> String {
@@ -61,8 +47,8 @@ fn errors() -> String {
 }
 
 /// One upstream request of a composed route.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawLeg {
     /// Unique name of the subrequest in responses, logs and metrics: 1 to 64 letters, digits, `_`
@@ -128,9 +114,8 @@ pub(crate) struct RawLeg {
     #[serde(default)]
     pub(crate) copy_headers: Vec<String>,
     /// Timeout for this subrequest, capped by `compose.timeout`. 0s uses that value. Default: 0s.
-    /// Range: 0s to 10m.
     #[serde(default)]
-    pub(crate) timeout: HumanDuration,
+    pub(crate) timeout: Millis<0, { 10 * MINUTE }>,
     /// Circuit breaker for this subrequest, in addition to the endpoints' breakers. `{}` uses the
     /// defaults. Default: none.
     #[serde(default)]
@@ -153,14 +138,14 @@ pub(crate) struct RawLeg {
     #[serde(default)]
     pub(crate) response_body: RawBodyEdits,
     /// Replaces upstream statuses before failure is determined. With `{404: 204}`, a missing
-    /// resource becomes `null`. Default: none. Range: 200 to 599.
+    /// resource becomes `null`. Default: none. Range: {Status}.
     #[serde(default)]
     pub(crate) response_status: BTreeMap<String, u64>,
 }
 
 /// Handling of two results at one location.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawConflict {
     /// The later value wins.
@@ -171,8 +156,8 @@ pub(crate) enum RawConflict {
 }
 
 /// The keys by which two lists are joined.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawJoin {
     /// JSON pointer to the key in each receiving element, such as `/author_id`. An array of keys
@@ -196,7 +181,7 @@ const fn yes() -> bool {
 }
 
 /// Edits to a JSON body, applied in the order of the fields.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Default, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawBodyEdits {
@@ -221,14 +206,12 @@ pub(crate) struct RawBodyEdits {
     pub(crate) set: BTreeMap<String, Value>,
     /// JSON pointer at which the body is placed in a new object. Default: none.
     pub(crate) wrap: String,
-    /// Maximum uncompressed size of the body, before and after editing. Default: 1MiB. Range: 1 to
-    /// 16MiB.
+    /// Maximum uncompressed size of the body, before and after editing. Default: 1MiB.
     ///
     /// The edge decompresses gzip and deflate. A body can nest 64 levels deep and must arrive
     /// within a minute. Each core buffers at most 128 MiB of bodies; further requests get 503
     /// (`overflow`).
-    #[cfg_attr(test, schemars(range(min = TRANSFORM_BYTES.min, max = TRANSFORM_BYTES.max)))]
-    pub(crate) max_body_size: SizeLimit,
+    pub(crate) max_body_size: Bounded<SizeLimit, 1, { 16 << 20 }, { 1 << 20 }>,
     /// Handling of bodies that are not JSON. Default: `reject`.
     ///
     /// `reject` also rejects a request with 400 (`json_shape`) if its structure would evade an
@@ -240,22 +223,6 @@ pub(crate) struct RawBodyEdits {
     /// By default, `remove`, `rename` and `set` also cover `Is_Admin` for `/is_admin`, because Go
     /// and .NET ignore letter case. Names in responses always match exactly.
     pub(crate) exact_names: bool,
-}
-
-impl Default for RawBodyEdits {
-    fn default() -> Self {
-        Self {
-            unwrap: String::new(),
-            keep: Vec::new(),
-            remove: Vec::new(),
-            rename: BTreeMap::new(),
-            set: BTreeMap::new(),
-            wrap: String::new(),
-            max_body_size: body_bytes_max(),
-            on_non_json: RawNonJson::default(),
-            exact_names: false,
-        }
-    }
 }
 
 /// Handling of bodies that are not JSON.
@@ -271,7 +238,7 @@ pub(crate) enum RawNonJson {
 }
 
 /// Query edits, applied in the order of the fields.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawQueryEdits {
@@ -295,8 +262,8 @@ pub(crate) struct RawQueryEdits {
 }
 
 /// One format for all error responses of a route.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawErrorFormat {
     /// Template for error bodies: a JSON value, or a string with HTML, XML or plain text. Default:

@@ -1,11 +1,8 @@
 //! Raw response compression, part of `routes` and `route_defaults`.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::{Range, range};
-use crate::quantity::ByteSize;
-
-pub(crate) const COMPRESSED_BYTES: Range = range(0, 1 << 30);
+use super::bounded::{Bounded, Size};
 
 const TYPES: [&str; 9] = [
     "text/*",
@@ -20,22 +17,20 @@ const TYPES: [&str; 9] = [
 ];
 
 /// Compression of responses.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCompression {
     /// Encodings to offer. The first wins if a client gives several the same weight. Default:
     /// `[zstd, gzip]`.
     pub(crate) encodings: Vec<RawEncoding>,
     /// Media types to compress. `*` stands for any text, as in `text/*`. Default: text, JSON, XML,
-    /// JavaScript, YAML and SVG. Range: 1 to 64 entries.
+    /// JavaScript, YAML and SVG. Range: 1 to {COMPRESSED_TYPES_MAX} entries.
     ///
     /// Event streams and gRPC are never compressed.
     pub(crate) types: Vec<String>,
-    /// Responses with a smaller `Content-Length` stay uncompressed. Default: 1KiB. Range: 0 to
-    /// 1GiB.
-    #[cfg_attr(test, schemars(range(min = COMPRESSED_BYTES.min, max = COMPRESSED_BYTES.max)))]
-    pub(crate) min_size: ByteSize,
+    /// Responses with a smaller `Content-Length` stay uncompressed. Default: 1KiB.
+    pub(crate) min_size: Size<0, { 1 << 30 }, { 1 << 10 }>,
 }
 
 impl Default for RawCompression {
@@ -43,14 +38,14 @@ impl Default for RawCompression {
         Self {
             encodings: vec![RawEncoding::Zstd, RawEncoding::Gzip],
             types: TYPES.map(str::to_owned).into(),
-            min_size: ByteSize(1 << 10),
+            min_size: Bounded::default(),
         }
     }
 }
 
 /// A content encoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawEncoding {
     /// Zstandard, at level 1.

@@ -1,27 +1,24 @@
 //! The raw `listeners.edge` section.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::{Range, RawTls, range};
+use super::RawTls;
+use super::bounded::{Bounded, Integer};
 use crate::quantity::SizeLimit;
 
-/// Addresses of the edge beside its first one.
-pub(crate) const EXTRA_ADDRESSES_MAX: usize = 15;
 /// Zero derives the port from the one that the client used.
-pub(crate) const HTTPS_PORT: Range = range(0, 65_535);
-
-pub(crate) const HEAD_BYTES: Range = range(8 << 10, 128 << 10);
+pub(crate) type HttpsPort = Integer<0, 65_535>;
 
 /// The edge proxy's listener.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawEdgeListener {
     /// IP address and port, such as `[::]:8000`. An empty string or `off` disables the edge.
     /// Default: none.
     pub(crate) address: String,
     /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most 1000 entries.
+    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     ///
     /// With `proxy_protocol`, the address in the PROXY header is checked. Also list the load
     /// balancer's own address for its health checks.
@@ -61,13 +58,11 @@ pub(crate) struct RawEdgeListener {
     /// The header must arrive within 5s. Connections from peers outside `trusted_proxies` are
     /// closed.
     pub(crate) proxy_protocol: bool,
-    /// Maximum size of the request line and all headers together. Default: 32KiB. Range: 8KiB to
-    /// 128KiB.
+    /// Maximum size of the request line and all headers together. Default: 32KiB.
     ///
     /// Larger requests get 414 or 431. One header may use almost the whole size. A request can have
     /// at most 100 headers. Over HTTP/2, each header counts 32 extra bytes.
-    #[cfg_attr(test, schemars(range(min = HEAD_BYTES.min, max = HEAD_BYTES.max)))]
-    pub(crate) max_header_size: SizeLimit,
+    pub(crate) max_header_size: Bounded<SizeLimit, { 8 << 10 }, { 128 << 10 }, { 32 << 10 }>,
     /// Redirects requests (308) to the same host, path and query over HTTPS. Only for an address
     /// without `tls`. Default: false.
     ///
@@ -75,15 +70,13 @@ pub(crate) struct RawEdgeListener {
     /// proxy received over HTTPS are not redirected. Neither are requests on a route for
     /// `/.well-known/acme-challenge/`; a route for `/*` does not qualify.
     pub(crate) redirect_to_https: bool,
-    /// Target port of `redirect_to_https`. 0 derives it from the request. Default: 0. Range: 0
-    /// to 65535.
+    /// Target port of `redirect_to_https`. 0 derives it from the request. Default: 0.
     ///
     /// With 0, a request whose `Host` header has this address's port is redirected to the port of
     /// the first address with `tls`. Other requests are redirected to port 443.
-    #[cfg_attr(test, schemars(range(min = HTTPS_PORT.min, max = HTTPS_PORT.max)))]
-    pub(crate) https_port: u64,
+    pub(crate) https_port: HttpsPort,
     /// Additional addresses. They share routes, threads, upstream connections and the access log
-    /// with the first address. Default: none. Range: at most 15 entries.
+    /// with the first address. Default: none. Range: at most {EXTRA_ADDRESSES_MAX} entries.
     ///
     /// Logs, metrics and `tollgate status` name the addresses `edge`, `edge_2`, `edge_3` and so on.
     /// All addresses share one connection limit, of which a quarter is reserved in equal parts.
@@ -143,31 +136,9 @@ pub(crate) struct RawEdgeListener {
     pub(crate) access_log_mode: String,
 }
 
-impl Default for RawEdgeListener {
-    fn default() -> Self {
-        Self {
-            address: String::new(),
-            allow_from: Vec::new(),
-            tls: RawTls::default(),
-            trusted_proxies: Vec::new(),
-            client_address_from: RawClientIpSource::default(),
-            client_address_header: String::new(),
-            proxy_protocol: false,
-            redirect_to_https: false,
-            https_port: 0,
-            additional_addresses: Vec::new(),
-            max_header_size: SizeLimit::Bytes(32 << 10),
-            decision_service: String::new(),
-            decision_token: String::new(),
-            access_log: String::new(),
-            access_log_mode: String::new(),
-        }
-    }
-}
-
 /// Header that carries the client address.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawClientIpSource {
     /// `X-Forwarded-For`, or `Forwarded` if that header is absent.
@@ -180,14 +151,14 @@ pub(crate) enum RawClientIpSource {
 }
 
 /// An additional address of the edge.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawEdgeAddress {
     /// IP address and port. Required.
     pub(crate) address: String,
     /// Addresses and networks that may connect to this address. An empty list allows all. Default:
-    /// `listeners.edge.allow_from`. Range: at most 1000 entries.
+    /// `listeners.edge.allow_from`. Range: at most {ALLOW_FROM_MAX} entries.
     #[serde(default)]
     pub(crate) allow_from: Option<Vec<String>>,
     /// TLS for this address. It is not inherited from the first address.
@@ -205,9 +176,7 @@ pub(crate) struct RawEdgeAddress {
     /// Default: false.
     #[serde(default)]
     pub(crate) redirect_to_https: bool,
-    /// Target port of `redirect_to_https`, like `listeners.edge.https_port`. Default: 0. Range: 0
-    /// to 65535.
+    /// Target port of `redirect_to_https`, like `listeners.edge.https_port`. Default: 0.
     #[serde(default)]
-    #[cfg_attr(test, schemars(range(min = HTTPS_PORT.min, max = HTTPS_PORT.max)))]
-    pub(crate) https_port: u64,
+    pub(crate) https_port: HttpsPort,
 }

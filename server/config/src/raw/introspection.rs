@@ -2,18 +2,15 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::provider::{RawClaims, RawCredentialSource, RawTokenBinding, bearer, leeway};
-use super::{Range, range};
-use crate::quantity::{HumanDuration, Rate};
-
-pub(crate) const INTROSPECTION_CACHE_MAX: Duration = Duration::from_secs(60 * 60);
-pub(crate) const INTROSPECTION_CALLS: Range = range(1, 1_000);
+use super::bounded::{HOUR, Integer, Millis, SECOND};
+use super::provider::{Leeway, RawClaims, RawCredentialSource, RawTokenBinding, bearer};
+use crate::quantity::Rate;
 
 /// An issuer that is asked about its tokens.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawIntrospection {
     /// URL of the issuer. A response with another `iss` is rejected. Required.
@@ -29,31 +26,29 @@ pub(crate) struct RawIntrospection {
     /// The client as which Tollgate calls the issuer. Required.
     pub(crate) client: RawOauthClient,
     /// Accepted audiences. The response's `aud` must contain one of them. Needed unless `clients`
-    /// is set. Default: none. Range: at most 64 entries.
+    /// is set. Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
     #[serde(default)]
     pub(crate) audiences: Vec<String>,
     /// Accepted applications, as in a JWT provider's `clients`. An empty list accepts all. Default:
-    /// none. Range: at most 64 entries.
+    /// none. Range: at most {PROVIDER_LIST_MAX} entries.
     #[serde(default)]
     pub(crate) clients: Vec<String>,
     /// Prefixes of this issuer's tokens, such as `ory_at_`. Other tokens are not sent to it.
-    /// Default: none. Range: at most 64 entries.
+    /// Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
     #[serde(default)]
     pub(crate) prefixes: Vec<String>,
     /// Time for which a result is reused, and so the longest delay of a revocation. Default: 30s.
-    /// Range: 0s to 1h.
     ///
     /// A result never outlives the token's `exp`, and a rejection lasts at most 5s. Each node
     /// caches 32 MiB for each provider. A reload keeps the cache unless the provider changes.
-    #[serde(default = "cache")]
-    pub(crate) cache: HumanDuration,
-    /// Timeout for a call, including its wait for `max_requests`. Default: 5s. Range: 100ms to 30s.
-    #[serde(default = "timeout")]
-    pub(crate) timeout: HumanDuration,
-    /// Maximum number of concurrent calls from one node. Default: 32. Range: 1 to 1000.
-    #[serde(default = "calls_max")]
-    #[cfg_attr(test, schemars(range(min = INTROSPECTION_CALLS.min, max = INTROSPECTION_CALLS.max)))]
-    pub(crate) max_requests: u64,
+    #[serde(default)]
+    pub(crate) cache: Millis<0, HOUR, { 30 * SECOND }>,
+    /// Timeout for a call, including its wait for `max_requests`. Default: 5s.
+    #[serde(default)]
+    pub(crate) timeout: Millis<100, { 30 * SECOND }, { 5 * SECOND }>,
+    /// Maximum number of concurrent calls from one node. Default: 32.
+    #[serde(default)]
+    pub(crate) max_requests: Integer<1, 1_000, 32>,
     /// Calls from one node that may fail or find no valid token. Default: 50/s.
     ///
     /// Beyond this rate, an address that has caused such a call in the last 10s gets 503 for tokens
@@ -84,9 +79,9 @@ pub(crate) struct RawIntrospection {
     /// Handling of tokens that `cnf` binds to a key of their holder. Default: `verify`.
     #[serde(default)]
     pub(crate) token_binding: RawTokenBinding,
-    /// Tolerated clock skew for `exp`, `nbf` and `iat`. Default: 30s. Range: 0s to 10m.
-    #[serde(default = "leeway")]
-    pub(crate) leeway: HumanDuration,
+    /// Tolerated clock skew for `exp`, `nbf` and `iat`. Default: 30s.
+    #[serde(default)]
+    pub(crate) leeway: Leeway,
     /// Members of the response from which the identity is read, as in a JWT provider's `claims`.
     #[serde(default)]
     pub(crate) claims: RawClaims,
@@ -102,25 +97,13 @@ pub(crate) struct RawIntrospection {
     pub(crate) insecure_http: bool,
 }
 
-const fn cache() -> HumanDuration {
-    HumanDuration(Duration::from_secs(30))
-}
-
-const fn timeout() -> HumanDuration {
-    HumanDuration(Duration::from_secs(5))
-}
-
-const fn calls_max() -> u64 {
-    32
-}
-
 const fn invalid_rate() -> Rate {
     Rate { hits: 50, per: Duration::from_secs(1) }
 }
 
 /// An OAuth client.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawOauthClient {
     /// The client ID. Required.
@@ -133,8 +116,8 @@ pub(crate) struct RawOauthClient {
 }
 
 /// How an OAuth client authenticates.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawClientAuthMethod {
     /// In the `Authorization` header (`client_secret_basic`).

@@ -1,14 +1,15 @@
 //! Raw named limits, and the limit settings shared with rate-limit files.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tollgate_auth::OnMissing;
 use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
+use super::bounded::{MINUTE, Millis};
 use crate::quantity::{HumanDuration, Rate, WindowText};
 
 /// A named limit. It has `rate`, or `limit` and `window`, or `concurrent`.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(inline, extend("oneOf" = [
     { "required": ["rate"], "properties": { "limit": false, "window": false } },
@@ -27,13 +28,13 @@ pub(crate) struct RawLimit {
     #[serde(default)]
     pub(crate) by: Vec<String>,
     /// Former names, oldest first. The limit keeps its counters, balances, history and own quotas.
-    /// Default: none. Range: at most 8 entries.
+    /// Default: none. Range: at most {FORMER_NAMES_MAX} entries.
     ///
     /// See `docs/quotas.md#change-or-remove-a-limit`.
     #[serde(default)]
     pub(crate) renamed_from: Vec<String>,
     /// Hits per period, such as `600/min`, `10r/s` or `100/15s`. Replaces `limit` and `window`. A
-    /// rate of 0 denies every hit. Default: none. Range: 0 to 9007199254740992 hits per 1ms to 365d.
+    /// rate of 0 denies every hit. Default: none. Range: 0 to {HITS_MAX} hits per 1ms to 365d.
     ///
     /// The period is `s`, `min`, `h`, `d`, `w` or a duration. For the calendar, use `limit` and
     /// `window`. A token bucket refills at most 1000000000
@@ -41,8 +42,8 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Rate"))]
     pub(crate) rate: Option<Rate>,
-    /// Hits allowed per window. 0 denies every hit. Needs `window`. Default: none. Range: 0
-    /// to 9007199254740992.
+    /// Hits allowed per window. 0 denies every hit. Needs `window`. Default: none. Range: 0 to
+    /// {HITS_MAX}.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", range(min = 0, max = tollgate_core::descriptor::HITS_MAX)))]
     pub(crate) limit: Option<u64>,
@@ -87,7 +88,7 @@ pub(crate) struct RawLimit {
     #[cfg_attr(test, schemars(with = "RawAlgorithm"))]
     pub(crate) algorithm: Option<RawAlgorithm>,
     /// Capacity of a token bucket: the number of hits allowed at once. Default: the hits in `rate`
-    /// or `limit`. Range: 1 to 9007199254740992.
+    /// or `limit`. Range: 1 to {HITS_MAX}.
     ///
     /// Refilling an empty bucket may take at most 100 years.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -140,18 +141,16 @@ pub(crate) struct RawLimit {
     /// applies. Default: none.
     #[serde(default)]
     pub(crate) when: String,
-    /// Client addresses and networks that routes do not count. Default: none. Range: at most 1000
-    /// entries.
+    /// Client addresses and networks that routes do not count. Default: none. Range: at most
+    /// {ALLOW_FROM_MAX} entries.
     #[serde(default)]
     pub(crate) exempt: Vec<String>,
     /// Longest time for which a token bucket queues a request instead of denying it. Default: none.
-    /// Range: 1ms to 1m.
     ///
     /// Only the edge and callers of the decision API that set `max_wait` queue. It needs
     /// `mode: exact`, and in a cluster feature level 9. See `docs/limits.md#queue-requests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "HumanDuration"))]
-    pub(crate) wait: Option<HumanDuration>,
+    pub(crate) wait: Option<Millis<1, MINUTE>>,
     /// HTTP status with which routes deny a request that is over the limit: 402, 429 or 503.
     /// Default: 429.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -177,8 +176,8 @@ pub(crate) struct RawLimit {
 }
 
 /// A day of the week.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawWeekday {
     Monday,
@@ -191,8 +190,8 @@ pub(crate) enum RawWeekday {
 }
 
 /// Handling of a request that lacks a value to count by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawOnMissing {
     /// All such requests share the counter of the empty value.
@@ -214,8 +213,8 @@ impl From<RawOnMissing> for OnMissing {
 }
 
 /// Where hits are decided.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawMode {
     /// The counter store decides every hit.
@@ -238,8 +237,8 @@ impl From<RawMode> for Mode {
 }
 
 /// Initial state of counters after a start without counters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawColdStart {
     /// Counters start unused. A client can get the limit twice in a window that spans the restart.
@@ -259,8 +258,8 @@ impl From<RawColdStart> for ColdStartMode {
 }
 
 /// Result of a check while the cluster cannot decide.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawOnUnavailable {
     /// The whole request fails, so the caller's own failure mode applies.
@@ -286,8 +285,8 @@ impl From<RawOnUnavailable> for OnUnavailable {
 }
 
 /// Counting algorithm.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawAlgorithm {
     /// The count resets with each window. Windows start at multiples of their length since the Unix
@@ -300,8 +299,8 @@ pub(crate) enum RawAlgorithm {
 }
 
 /// A growing wait for clients that retry too early.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawPenalty {
     /// Longest wait that a penalty can impose. Required. Range: 1s to 365d.

@@ -5,11 +5,12 @@ use std::fmt;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::{Deserialize, Deserializer, Serialize, de};
-#[cfg(test)]
 use tollgate_core::descriptor::HITS_MAX;
 
+use super::bounded::Integer;
+
 /// A route's use of a named limit.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[derive(Default, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawLimitUse {
@@ -25,7 +26,7 @@ pub(crate) struct RawLimitUse {
     #[serde(default)]
     pub(crate) when: String,
     /// Hits that a request spends: a number or a CEL expression. Default: 1. Range: 0 to
-    /// 9007199254740992.
+    /// {HITS_MAX}.
     ///
     /// With 0, the limit does not apply. A request gets 400 if the expression fails, or if its
     /// result is negative, fractional or too large. An expression that reads `response` or `usage`
@@ -41,7 +42,7 @@ pub(crate) struct RawLimitUse {
     #[serde(default)]
     pub(crate) usage: String,
     /// Hits held until a cost from the response is known: a number, a CEL expression over the
-    /// request, or `{from_request: true}`. Default: 1. Range: 1 to 9007199254740992.
+    /// request, or `{from_request: true}`. Default: 1. Range: 1 to {HITS_MAX}.
     ///
     /// On a metered or credit limit, a `cost` that only chooses among constants holds the largest
     /// by default. A number above the caller's whole quota is cut to that quota.
@@ -51,7 +52,7 @@ pub(crate) struct RawLimitUse {
 }
 
 /// A number of hits, an expression, or an estimate from the request's body.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub(crate) enum RawReserve {
@@ -67,19 +68,13 @@ pub(crate) struct RawEstimate {
     /// Holds the cost of one input token for each byte of the body, and of the request's largest
     /// output cap times its number of choices. Only the edge reads the body. Required.
     pub(crate) from_request: bool,
-    /// Output tokens that are assumed for a request without a cap. Default: 4096. Range: 0 to
-    /// 9007199254740992.
-    #[serde(default = "default_output")]
-    #[cfg_attr(test, schemars(range(min = 0, max = HITS_MAX)))]
-    pub(crate) default: u64,
-}
-
-const fn default_output() -> u64 {
-    4_096
+    /// Output tokens that are assumed for a request without a cap. Default: 4096.
+    #[serde(default)]
+    pub(crate) default: Integer<0, HITS_MAX, 4_096>,
 }
 
 /// A number of hits, or an expression.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub(crate) enum RawCost {

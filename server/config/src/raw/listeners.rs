@@ -1,21 +1,17 @@
 //! The raw `listeners` section.
 
-use std::time::Duration;
-
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tollgate_admin_api::role::{Permission, Role};
 
+use super::bounded::{Bounded, DAY, HOUR, Millis};
 use super::{RawEdgeListener, RawForwardAuth};
-use crate::quantity::HumanDuration;
 
 /// The address value that disables a listener.
 pub(crate) const OFF: &str = "off";
-/// Networks of a listener; each is compared with every new connection.
-pub(crate) const ALLOW_FROM_MAX: usize = 1_000;
 
 /// Addresses on which the node listens.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawListeners {
     /// The gRPC listener: rate-limit service, `ext_authz`, decision API and health checks.
@@ -41,19 +37,19 @@ pub(crate) struct RawListeners {
 }
 
 /// The gRPC listener.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawDecideListener {
     /// IP address and port. `off` disables the listener. Default: `"[::]:8081"`.
     pub(crate) address: String,
     /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most 1000 entries.
+    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     ///
     /// To accept all peers without the warning `listener_open_to_all`, list `0.0.0.0/0` and `::/0`.
     pub(crate) allow_from: Vec<String>,
     /// Path of a Unix socket that replaces the TCP address, relative to this file. Default: none.
-    /// Range: at most 107 bytes.
+    /// Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
     ///
     /// The socket has mode 0660, so its owner and group can connect. A socket left by a killed
     /// process is replaced. The node does not start if a running process holds the lock file
@@ -70,17 +66,17 @@ pub(crate) struct RawDecideListener {
     /// Decisions need no permission. Default: none.
     pub(crate) permissions: Vec<Permission>,
     /// Addresses and networks whose callers may hold leases without an admin token. Default: none.
-    /// Range: at most 1000 entries.
+    /// Range: at most {ALLOW_FROM_MAX} entries.
     pub(crate) lease_from: Vec<String>,
     /// Age at which a connection receives GOAWAY, with 10% jitter. 0s disables the limit. Default:
-    /// 1d. Range: 0s to 365d.
+    /// 1d.
     ///
     /// Calls in flight complete, and the caller reconnects. Certificates are verified only when a
     /// connection opens, so this age also bounds the use of an old certificate.
-    pub(crate) max_connection_age: HumanDuration,
+    pub(crate) max_connection_age: Millis<0, { 365 * DAY }, DAY>,
     /// Time that calls in flight get after `max_connection_age`, before the connection is closed.
-    /// 0s disables the limit. Default: 1h. Range: 0s to 365d.
-    pub(crate) max_connection_age_grace: HumanDuration,
+    /// 0s disables the limit. Default: 1h.
+    pub(crate) max_connection_age_grace: Millis<0, { 365 * DAY }, HOUR>,
 }
 
 impl Default for RawDecideListener {
@@ -93,21 +89,21 @@ impl Default for RawDecideListener {
             lease_from: Vec::new(),
             anonymous: true,
             permissions: Vec::new(),
-            max_connection_age: HumanDuration(Duration::from_secs(24 * 60 * 60)),
-            max_connection_age_grace: HumanDuration(Duration::from_secs(60 * 60)),
+            max_connection_age: Bounded::default(),
+            max_connection_age_grace: Bounded::default(),
         }
     }
 }
 
 /// The HTTP listener.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHttpListener {
     /// IP address and port. `off` disables the listener. Default: `"[::]:8080"`.
     pub(crate) address: String,
     /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most 1000 entries.
+    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     pub(crate) allow_from: Vec<String>,
     /// TLS for this listener.
     pub(crate) tls: RawTls,
@@ -137,24 +133,24 @@ impl Default for RawHttpListener {
 }
 
 /// The admin listener.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawAdminListener {
     /// IP address and port. This listener cannot be disabled. Default: `127.0.0.1:6070`.
     pub(crate) address: String,
     /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most 1000 entries.
+    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     pub(crate) allow_from: Vec<String>,
     /// Host names, without ports, at which browsers may open the dashboard. IP addresses and
-    /// `localhost` are always allowed. Default: none. Range: at most 1000 entries.
+    /// `localhost` are always allowed. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     ///
     /// Dashboard requests for other hosts get 403. Calls with an admin token are not checked.
     pub(crate) hosts: Vec<String>,
     /// TLS for this listener. Without it, admin tokens are sent in plaintext.
     pub(crate) tls: RawTls,
     /// Roles granted to client certificates. If several entries match, the highest role applies.
-    /// Needs `tls.client_ca`. Default: none. Range: at most 1000 entries.
+    /// Needs `tls.client_ca`. Default: none. Range: at most {ROLES_MAX} entries.
     ///
     /// Changes apply without a restart, also to open connections. A connection is closed within a
     /// second if its certificate expires, is no longer trusted or loses all roles.
@@ -187,8 +183,8 @@ impl Default for RawAdminListener {
 }
 
 /// A role granted to client certificates.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCertificateRole {
     /// Subject alternative name to match: a URI, or a DNS name whose first label may be `*`.
@@ -201,8 +197,8 @@ pub(crate) struct RawCertificateRole {
 }
 
 /// TLS for a listener.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawTls {
     /// PEM file with the certificate chain, leaf first, relative to this file. Setting it enables
@@ -223,14 +219,14 @@ pub(crate) struct RawTls {
     /// Whether clients must present a certificate. Needs `client_ca`. Default: `request`.
     pub(crate) client_auth: RawClientAuth,
     /// DNS names and URIs, one of which must be a subject alternative name of the client
-    /// certificate. Needs `client_ca`. Default: none. Range: at most 1000 entries.
+    /// certificate. Needs `client_ca`. Default: none. Range: at most {CLIENT_SANS_MAX} entries.
     ///
     /// An empty list accepts every certificate that `client_ca` verifies. DNS names ignore case,
     /// and URIs must match exactly. A first label of `*` matches exactly one label, in the list or
     /// in the certificate. Common names and IP addresses are ignored.
     pub(crate) client_sans: Vec<String>,
     /// Additional certificates, selected by SNI. An exact name wins over a wildcard, and `cert` is
-    /// the fallback. Default: none. Range: at most 1000 entries.
+    /// the fallback. Default: none. Range: at most {CERTIFICATES_MAX} entries.
     pub(crate) certificates: Vec<RawCertKeyPair>,
     /// Obtains and renews a certificate by ACME, for the edge only. Needs a data directory. Default:
     /// none.
@@ -248,8 +244,8 @@ impl RawTls {
 }
 
 /// A certificate and its key.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCertKeyPair {
     /// PEM file with the certificate chain, leaf first. Required.
@@ -259,8 +255,8 @@ pub(crate) struct RawCertKeyPair {
 }
 
 /// Whether clients must present a certificate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawClientAuth {
     /// Clients without a certificate are accepted and counted. A presented certificate must be

@@ -1,29 +1,26 @@
 //! The raw `node` section.
 
-use std::time::Duration;
+use serde::Deserialize;
 
-use serde::{Deserialize, Serialize};
-
-use crate::quantity::HumanDuration;
+use super::bounded::{DAY, Integer, MINUTE, Millis, SECOND};
 
 /// Process settings.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawNode {
-    /// Number of threads that serve requests. 0 starts one per core. Default: 0. Range: 0 to 1024.
+    /// Number of threads that serve requests. 0 starts one per core. Default: 0.
     ///
     /// A cluster member starts as many again for its Raft groups, at most one per group.
-    #[cfg_attr(test, schemars(range(min = super::WORKERS.min, max = super::WORKERS.max)))]
-    pub(crate) workers: u64,
+    pub(crate) workers: Integer<0, 1_024>,
     /// Time for which the node keeps serving after SIGTERM while its health checks fail, so that
-    /// load balancers can remove it. Default: 5s. Range: 0s to 10m.
+    /// load balancers can remove it. Default: 5s.
     ///
     /// See `docs/operations.md#shutdown`.
-    pub(crate) shutdown_delay: HumanDuration,
+    pub(crate) shutdown_delay: Millis<0, { 10 * MINUTE }, { 5 * SECOND }>,
     /// Time for which the edge's requests, streams and WebSockets may finish after `shutdown_delay`
-    /// or a hot restart. Default: 10s. Range: 0s to 1d.
-    pub(crate) drain_timeout: HumanDuration,
+    /// or a hot restart. Default: 10s.
+    pub(crate) drain_timeout: Millis<0, DAY, { 10 * SECOND }>,
     /// Directory in which a single node stores API keys, clients and counters, relative to this
     /// file. Default: none.
     ///
@@ -35,16 +32,4 @@ pub(crate) struct RawNode {
     /// Set it after the first start, so that lost or unmounted volumes do not pass for a new
     /// installation. A restore still works, and an empty member still joins its cluster.
     pub(crate) require_data: bool,
-}
-
-impl Default for RawNode {
-    fn default() -> Self {
-        Self {
-            workers: 0,
-            shutdown_delay: HumanDuration(Duration::from_secs(5)),
-            drain_timeout: HumanDuration(Duration::from_secs(10)),
-            data_dir: String::new(),
-            require_data: false,
-        }
-    }
 }

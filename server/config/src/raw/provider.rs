@@ -2,21 +2,20 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::{Range, RawIntrospection, RawKeys, range};
-use crate::quantity::HumanDuration;
+use super::bounded::{DAY, HOUR, Millis, SECOND, millis};
+use super::{RawIntrospection, RawKeys};
 
 /// The most clock skew that a JWT provider may tolerate.
 pub const LEEWAY_MAX: Duration = Duration::from_secs(10 * 60);
-pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
-pub(crate) const PROVIDERS_MAX: usize = 64;
-pub(crate) const LIST_LEN: Range = range(0, 64);
+
+pub(super) type Leeway = Millis<0, { millis(LEEWAY_MAX) }, { 30 * SECOND }>;
 
 /// An authentication provider. It has exactly one of `jwt`, `introspection`, `api_key` and
 /// `certificate`.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(inline, extend("oneOf" = [
     { "required": ["jwt"] }, { "required": ["api_key"] }, { "required": ["certificate"] },
@@ -42,8 +41,8 @@ pub(crate) struct RawProvider {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawCertificate"))]
     pub(crate) certificate: Option<RawCertificate>,
-    /// Former names, oldest first. Clients that list one of them accept this provider.
-    /// Default: none. Range: at most 8 entries.
+    /// Former names, oldest first. Clients that list one of them accept this provider. Default:
+    /// none. Range: at most {FORMER_NAMES_MAX} entries.
     ///
     /// See `docs/quotas.md#change-or-remove-a-limit`.
     #[serde(default)]
@@ -51,8 +50,8 @@ pub(crate) struct RawProvider {
 }
 
 /// A JWT issuer.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(extend("anyOf" = [
     { "required": ["issuer"] }, { "required": ["keys"] },
@@ -76,7 +75,7 @@ pub(crate) struct RawJwt {
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) issuer: Option<String>,
     /// Accepted values of `tenant_claim`. An empty list accepts all tenants. Default: none. Range:
-    /// at most 1000 entries.
+    /// at most {TENANTS_MAX} entries.
     ///
     /// With `{tenantid}` and no list, any tenant of the issuer can get JWTs for your API and choose
     /// their roles. In that case, check `claims.tid` in every policy that checks a role.
@@ -89,13 +88,13 @@ pub(crate) struct RawJwt {
     #[serde(default = "tenant_claim")]
     pub(crate) tenant_claim: String,
     /// Accepted audiences. The `aud` claim must contain one of them. Default: none. Range: at most
-    /// 64 entries.
+    /// {PROVIDER_LIST_MAX} entries.
     ///
     /// This key is needed unless `clients` is set or `required_claims` omits `aud`.
     #[serde(default)]
     pub(crate) audiences: Vec<String>,
     /// Accepted applications, matched against `client_id`, `azp`, `cid` and `appid`. An empty list
-    /// accepts all. Default: none. Range: at most 64 entries.
+    /// accepts all. Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
     ///
     /// A JWT needs at least one of these claims, and each one present must name a listed
     /// application. Use this key for JWTs without `aud`, such as Amazon Cognito's.
@@ -132,8 +131,8 @@ pub(crate) struct RawJwt {
     /// from the request. Default: false.
     #[serde(default)]
     pub(crate) forward: bool,
-    /// Accepted values of the `typ` header. List only access-token types. Default: `[at+jwt,
-    /// JWT]`. Range: at most 64 entries.
+    /// Accepted values of the `typ` header. List only access-token types. Default: `[at+jwt, JWT]`.
+    /// Range: at most {PROVIDER_LIST_MAX} entries.
     #[serde(default = "types")]
     pub(crate) types: Vec<String>,
     /// Rejects JWTs without a `typ` header. Default: false.
@@ -154,14 +153,14 @@ pub(crate) struct RawJwt {
     /// Handling of JWTs that the `cnf` claim binds to a key of their holder. Default: `verify`.
     #[serde(default)]
     pub(crate) token_binding: RawTokenBinding,
-    /// Tolerated clock skew for `exp`, `nbf` and `iat`. Default: 30s. Range: 0s to 10m.
-    #[serde(default = "leeway")]
-    pub(crate) leeway: HumanDuration,
-    /// Maximum time from `iat` to `exp`. 0s disables the check. Default: 36h. Range: 0s to 3650d.
+    /// Tolerated clock skew for `exp`, `nbf` and `iat`. Default: 30s.
+    #[serde(default)]
+    pub(crate) leeway: Leeway,
+    /// Maximum time from `iat` to `exp`. 0s disables the check. Default: 36h.
     ///
     /// Issuers backdate JWTs, so Tollgate tolerates one twelfth more (at most 5m), plus `leeway`.
-    #[serde(default = "lifetime")]
-    pub(crate) max_lifetime: HumanDuration,
+    #[serde(default)]
+    pub(crate) max_lifetime: Millis<0, { 3650 * DAY }, { 36 * HOUR }>,
     /// Claims from which the identity is read.
     ///
     /// Each key lists claims, such as `realm_access.roles` for Keycloak or
@@ -175,8 +174,8 @@ pub(crate) struct RawJwt {
 }
 
 /// Handling of JWTs with a `cnf` claim.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawTokenBinding {
     /// The client certificate must match `x5t#S256` (RFC 8705). Other bindings are rejected.
@@ -187,8 +186,8 @@ pub(crate) enum RawTokenBinding {
 }
 
 /// An API key provider.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawApiKey {
     /// Locations of the API key in a request. Each entry has one of `header`, `cookie` and `query`.
@@ -229,22 +228,14 @@ fn tenant_claim() -> String {
     "tid".to_owned()
 }
 
-pub(super) const fn leeway() -> HumanDuration {
-    HumanDuration(Duration::from_secs(30))
-}
-
-const fn lifetime() -> HumanDuration {
-    HumanDuration(Duration::from_secs(36 * 60 * 60))
-}
-
 pub(super) fn bearer() -> Vec<RawCredentialSource> {
     let (header, scheme) = ("authorization".to_owned(), "Bearer".to_owned());
     vec![RawCredentialSource { header, scheme, ..RawCredentialSource::default() }]
 }
 
 /// Location of a credential: one of `header`, `cookie` and `query`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCredentialSource {
     /// Name of a header. Default: none.
@@ -267,8 +258,8 @@ pub(crate) struct RawCredentialSource {
 }
 
 /// Claims from which the identity is read.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawClaims {
     /// Claims for the user ID. Default: `[sub]`.
@@ -285,12 +276,12 @@ pub(crate) struct RawClaims {
     /// Claims for the scopes. Default: `[scope, scp]`.
     pub(crate) scopes: Vec<String>,
     /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers apart.
-    /// Default: none. Range: at most 64 bytes.
+    /// Default: none. Range: at most {ID_PREFIX_BYTES_MAX} bytes.
     ///
     /// Limits, policies, blocks, logs and upstreams all see the prefixed ID.
     pub(crate) user_prefix: String,
-    /// Text that precedes every client ID, like `user_prefix`. Default: none. Range: at most 64
-    /// bytes.
+    /// Text that precedes every client ID, like `user_prefix`. Default: none. Range: at most
+    /// {ID_PREFIX_BYTES_MAX} bytes.
     pub(crate) client_prefix: String,
 }
 
@@ -311,12 +302,12 @@ impl Default for RawClaims {
 }
 
 /// A client certificate provider.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawCertificate {
     /// Accepted URIs, DNS names or subjects, maybe with `*`. A URI that ends in `/`, such as
-    /// `spiffe://prod/`, is a prefix. Required. Range: 1 to 64 entries.
+    /// `spiffe://prod/`, is a prefix. Required. Range: 1 to {PROVIDER_LIST_MAX} entries.
     ///
     /// See `docs/identity.md#client-certificates`.
     pub(crate) trust: Vec<String>,
@@ -351,8 +342,8 @@ const fn whole() -> RawNamePart {
 }
 
 /// Source of the client certificate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawCertificateSource {
     /// The client's own TLS connection, as the edge or the proxy's check request reports it.
@@ -367,8 +358,8 @@ pub(crate) enum RawCertificateSource {
 }
 
 /// Part of a certificate's name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawNamePart {
     /// The value is not set.

@@ -1,14 +1,14 @@
 //! The raw `ratelimit` section.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tollgate_core::limit::HeaderStyle;
 use tollgate_proto::ratelimit::HeaderNames;
 
 use crate::service::UnitMultiplier;
 
 /// Behaviour of the rate-limit service.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRatelimit {
     /// Allows every request. Limits are still counted and reported. Default: false.
@@ -63,17 +63,18 @@ impl Default for RawRatelimit {
 }
 
 /// Header names for the style `ratelimit`.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHeaderNames {
-    /// Header that carries the limit. Default: `RateLimit-Limit`. Range: at most 128 bytes.
+    /// Header that carries the limit. Default: `RateLimit-Limit`. Range: at most
+    /// {HEADER_NAME_BYTES_MAX} bytes.
     pub(crate) limit: String,
-    /// Header that carries the remaining hits. Default: `RateLimit-Remaining`. Range: at most 128
-    /// bytes.
+    /// Header that carries the remaining hits. Default: `RateLimit-Remaining`. Range: at most
+    /// {HEADER_NAME_BYTES_MAX} bytes.
     pub(crate) remaining: String,
     /// Header that carries the seconds until the limit resets. Default: `RateLimit-Reset`. Range:
-    /// at most 128 bytes.
+    /// at most {HEADER_NAME_BYTES_MAX} bytes.
     pub(crate) reset: String,
 }
 
@@ -89,8 +90,8 @@ impl Default for RawHeaderNames {
 }
 
 /// Style of rate-limit response headers.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 pub(crate) enum RawHeaderStyle {
     /// No headers.
     #[serde(rename = "off")]

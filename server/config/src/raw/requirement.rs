@@ -1,10 +1,10 @@
 //! The raw `requirements` section.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 /// A combination of providers. It has either `any` or `all`.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRequirement {
     /// Providers or requirements, one of which must authenticate the request. Default: none.
@@ -28,8 +28,8 @@ pub(crate) struct RawRequirement {
 }
 
 /// The sources of a combined identity.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawIdentityFrom {
     /// Source of the user, the email address and the claims. Default: none.

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, de};
+use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
 
+use super::bounded::{Millis, millis};
 use super::limit_use::RawLimitUse;
 use super::route_defaults::RawRouteDefaults;
 use super::tier::RawTiers;
@@ -12,13 +14,10 @@ use super::{
     RawBodyEdits, RawCompose, RawCompression, RawCors, RawDeprecated, RawErrorFormat, RawForward,
     RawHeaderEdits, RawPathTolerance, RawQueryEdits, RawRedirect, RawReply,
 };
-use crate::quantity::HumanDuration;
-
-pub(crate) const ROUTES_MAX: usize = 10_000;
 
 /// A route: the requests that it matches, their access rules and the edge's action.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawRoute {
     /// Unique name of the route: 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`.
@@ -42,7 +41,7 @@ pub(crate) struct RawRoute {
     #[serde(default = "super::yes")]
     pub(crate) inherit: bool,
     /// The only client addresses and networks that may use the route. Other and unknown addresses
-    /// get 403, before authentication. Default: none. Range: at most 1000 entries.
+    /// get 403, before authentication. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
     #[serde(default)]
     pub(crate) allow_from: Vec<String>,
     /// Ambiguous path forms that this route allows, beside `authorization.allow_path_forms`.
@@ -70,19 +69,17 @@ pub(crate) struct RawRoute {
     #[serde(default)]
     pub(crate) shadow_allow: String,
     /// Named limits charged for each allowed request. Either all are charged or none. Default:
-    /// none. Range: at most 16 entries.
+    /// none. Range: at most {ROUTE_LIMITS_MAX} entries.
     ///
     /// `plan` is short for `{name: plan}`. See `docs/counting.md`.
     #[serde(default)]
     pub(crate) limits: Vec<RawLimitUse>,
     /// Longest time for which a request behind Envoy holds its slots and estimates. Default: `10m`.
-    /// Range: 1s to 1h.
     ///
     /// Envoy cannot renew a hold, so set it above Envoy's timeout for the route. The edge renews its
     /// holds, and ignores this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "HumanDuration"))]
-    pub(crate) hold_for: Option<HumanDuration>,
+    pub(crate) hold_for: Option<Millis<{ millis(HOLD_MIN) }, { millis(HOLD_MAX) }>>,
     /// Whether the edge ends an open WebSocket, stream or upload when its token expires, after the
     /// provider's `leeway`. Default: false.
     ///
@@ -155,7 +152,7 @@ pub(crate) struct RawRoute {
     #[serde(default)]
     pub(crate) response_body: Option<RawBodyEdits>,
     /// Replaces upstream statuses, by status or class: `{404: 204, 5xx: 502}`. Status 204 drops the
-    /// body. Needs `upstream`. Default: none. Range: 200 to 599.
+    /// body. Needs `upstream`. Default: none. Range: {Status}.
     #[serde(default)]
     pub(crate) response_status: BTreeMap<String, u64>,
     /// Gives all 4xx and 5xx responses one format, including the upstream's but excluding gRPC.
@@ -223,8 +220,8 @@ impl RawRoute {
 }
 
 /// Handling of a response's cache headers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawCacheHeaders {
     /// A response that depends on the caller becomes `private`.
@@ -248,7 +245,7 @@ pub(crate) enum RawRouteUnavailable {
 }
 
 /// Conditions that select a route.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawMatch {
@@ -304,7 +301,7 @@ impl Default for RawMatch {
 }
 
 /// One path pattern, or several.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub(crate) enum RawPaths {

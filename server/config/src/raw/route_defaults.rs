@@ -1,6 +1,6 @@
 //! The raw `route_defaults` section. `crate::route_defaults` copies it into the routes.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::action::{RawCors, RawHeaderEdits};
 use super::compose::RawErrorFormat;
@@ -8,8 +8,8 @@ use super::compression::RawCompression;
 use super::limit_use::RawLimitUse;
 
 /// Settings that all routes inherit.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRouteDefaults {
     /// The `auth` of routes that have none. Default: none.

@@ -1,25 +1,20 @@
 //! The raw affinity cookie, part of `upstreams` and `routes`.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 
-use crate::quantity::HumanDuration;
-
-/// Browsers cap a cookie's lifetime at 400 days.
-pub(crate) const COOKIE_AGE_MAX: Duration = Duration::from_secs(400 * 24 * 60 * 60);
+use super::bounded::{Bounded, DAY, Millis};
 
 /// A cookie that the edge sets. It is always `HttpOnly`.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawStickyCookie {
     /// Name of the cookie. Default: `tollgate_endpoint_` and the upstream's name, or
     /// `tollgate_version` on a route.
     pub(crate) name: String,
-    /// Lifetime of the cookie. With 0s, it ends with the browser's session. Default: 0s. Range: 0s
-    /// to 400d.
-    pub(crate) max_age: HumanDuration,
+    /// Lifetime of the cookie. With 0s, it ends with the browser's session. Default: 0s.
+    // Browsers cap the lifetime at this maximum.
+    pub(crate) max_age: Millis<0, { 400 * DAY }>,
     /// The cookie's `Path`. Default: `/`.
     pub(crate) path: String,
     /// The cookie's `Domain`. Default: none.
@@ -36,7 +31,7 @@ impl Default for RawStickyCookie {
     fn default() -> Self {
         Self {
             name: String::new(),
-            max_age: HumanDuration::default(),
+            max_age: Bounded::default(),
             path: "/".to_owned(),
             domain: String::new(),
             same_site: RawSameSite::Lax,

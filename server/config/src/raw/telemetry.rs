@@ -1,20 +1,14 @@
 //! The raw `telemetry` section.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Range, range};
-use crate::quantity::HumanDuration;
-
-pub(crate) const STATSD_PORT: Range = range(1, 65_535);
-/// In milliseconds.
-pub(crate) const FLUSH_INTERVAL: Range = range(100, 3_600_000);
+use super::bounded::{Bounded, HOUR, Integer, Millis, SECOND};
 
 /// Logging and metrics export.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawTelemetry {
     /// Format of log lines. Default: `text`.
@@ -43,8 +37,8 @@ pub(crate) struct RawTelemetry {
 }
 
 /// Export to a statsd server.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawStatsd {
     /// Wire protocol. Default: `off`.
@@ -52,22 +46,21 @@ pub(crate) struct RawStatsd {
     /// Host name or IP address of the server. A name is resolved again for each TCP connection or
     /// UDP flush. Default: `localhost`.
     pub(crate) host: String,
-    /// Port of the server. Default: 8125. Range: 1 to 65535.
-    #[cfg_attr(test, schemars(range(min = STATSD_PORT.min, max = STATSD_PORT.max)))]
-    pub(crate) port: u64,
-    /// Time between flushes. Default: 10s. Range: 100ms to 1h.
+    /// Port of the server. Default: 8125.
+    pub(crate) port: Integer<1, 65_535, 8_125>,
+    /// Time between flushes. Default: 10s.
     ///
     /// A flush sends only changes, up to 1 MiB; the rest follows in later flushes. Lines over 4 KiB
     /// are dropped. The node flushes once more when it shuts down.
     ///
     /// Counts that cannot be sent are added to the next flush, and decisions never wait. An outage
     /// is logged once as `statsd_unreachable`, and retries back off to 30s.
-    pub(crate) flush_interval: HumanDuration,
+    pub(crate) flush_interval: Millis<100, HOUR, { 10 * SECOND }>,
     /// Tags added to every metric. Plain statsd appends them to the name as `.__KEY=VALUE`.
-    /// Default: none. Range: at most 100 entries.
+    /// Default: none. Range: at most {STATSD_TAGS_MAX} entries.
     pub(crate) tags: BTreeMap<String, String>,
     /// Rules that rewrite a metric name into a new name and tags. The first matching rule applies.
-    /// Only for `dogstatsd`. Default: none. Range: at most 100 entries.
+    /// Only for `dogstatsd`. Default: none. Range: at most {STATSD_TAGS_MAX} entries.
     pub(crate) mogrifiers: Vec<RawMogrifier>,
 }
 
@@ -76,8 +69,8 @@ impl Default for RawStatsd {
         Self {
             protocol: RawStatsdProtocol::Off,
             host: "localhost".to_owned(),
-            port: 8_125,
-            flush_interval: HumanDuration(Duration::from_secs(10)),
+            port: Bounded::default(),
+            flush_interval: Bounded::default(),
             tags: BTreeMap::new(),
             mogrifiers: Vec::new(),
         }
@@ -85,8 +78,8 @@ impl Default for RawStatsd {
 }
 
 /// Wire protocol for statsd.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawStatsdProtocol {
     /// Nothing is sent.
@@ -101,8 +94,8 @@ pub(crate) enum RawStatsdProtocol {
 }
 
 /// A rule that rewrites a metric name.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawMogrifier {
     /// Regular expression that matches the metric name. Required.
@@ -115,8 +108,8 @@ pub(crate) struct RawMogrifier {
 }
 
 /// A Prometheus listener with the metric names of envoyproxy/ratelimit.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawRatelimitPrometheus {
     /// IP address and port, such as `[::]:9090`. Without it, the listener is disabled. Default:
@@ -139,8 +132,8 @@ impl Default for RawRatelimitPrometheus {
 }
 
 /// Unit of a duration.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawTimeUnit {
     /// Seconds.

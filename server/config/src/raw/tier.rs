@@ -16,11 +16,11 @@ pub(crate) type RawTiers = BTreeMap<String, BTreeMap<String, RawTierQuota>>;
 const RENAMED_FROM: &str = "renamed_from";
 
 /// A tier at the top of the file.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct RawTier {
-    /// Former names, oldest first. Clients, API keys and tokens that have one of them are in this tier.
-    /// Default: none. Range: at most 8 entries.
+    /// Former names, oldest first. Clients, API keys and tokens that have one of them are in this
+    /// tier. Default: none. Range: at most {FORMER_NAMES_MAX} entries.
     ///
     /// See `docs/quotas.md#change-or-remove-a-limit`.
     #[serde(default)]
@@ -83,7 +83,7 @@ pub(crate) struct RawTierBucket {
     #[cfg_attr(test, schemars(with = "Rate"))]
     pub(crate) rate: Option<Rate>,
     /// Capacity of the token bucket. Default: the limit's `burst` if that differs from the hits in
-    /// its rate, else the hits in this `rate`. Range: 1 to 9007199254740992.
+    /// its rate, else the hits in this `rate`. Range: 1 to {HITS_MAX}.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", range(min = 1, max = HITS_MAX)))]
     pub(crate) burst: Option<u64>,

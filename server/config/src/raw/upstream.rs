@@ -1,29 +1,23 @@
 //! The raw `upstreams` section.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
+use super::RawStickyCookie;
+use super::bounded::{Bounded, DAY, HOUR, Integer, MINUTE, Millis, SECOND};
 #[cfg(test)]
-use super::traffic::{REQUESTS_MAX, RawStatus};
+use super::traffic::RawStatus;
 use super::traffic::{RawBreaker, RawOutliers};
-use super::{Range, RawStickyCookie, range};
-use crate::quantity::{HumanDuration, Timeout};
-
-pub(crate) const UPSTREAMS_MAX: usize = 1_000;
-pub(crate) const ENDPOINTS_MAX: usize = 1_000;
-pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 60);
-pub(crate) const IDLE_MAX: Duration = Duration::from_secs(60 * 60);
-pub(crate) const RETRIES: Range = range(0, 10);
+use crate::quantity::Timeout;
 
 /// A service with interchangeable endpoints.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawUpstream {
     /// Endpoints, as `HOST:PORT`, `http://HOST:PORT` or `https://HOST`. Every address that a name
-    /// resolves to is a separate endpoint. Required. Range: 1 to 1000 entries.
+    /// resolves to is a separate endpoint. Required. Range: 1 to {ENDPOINTS_MAX} entries.
     ///
     /// A URL has no path, and its port defaults to 80 or 443. `https` enables TLS and verifies the
     /// certificate, as `tls: {}` does. Either all endpoints use TLS or none. The client's `Host`
@@ -65,10 +59,10 @@ pub(crate) struct RawUpstream {
     /// cookie changes. Composed routes obey the cookie but do not set it.
     pub(crate) sticky_cookie: Option<RawStickyCookie>,
     /// Time in which a new or recovered endpoint grows from 10% to its full share of requests. 0s
-    /// disables it. Default: 0s. Range: 0s to 1h.
+    /// disables it. Default: 0s.
     ///
     /// Endpoints that all start together share the requests equally.
-    pub(crate) slow_start: HumanDuration,
+    pub(crate) slow_start: Millis<0, HOUR>,
     /// Active health checks. `{}` uses the defaults. Default: none.
     ///
     /// An endpoint is ejected after 3 consecutive failed checks. It returns after 2 successful
@@ -77,11 +71,10 @@ pub(crate) struct RawUpstream {
     /// If no endpoint is healthy, a route's `fallback` gets the requests. Without a fallback, the
     /// unhealthy endpoints get them.
     pub(crate) health_check: Option<RawHealthCheck>,
-    /// Timeout for opening a connection, including the TLS handshake. Default: 1s. Range: 1ms to
-    /// 10m.
-    pub(crate) connect_timeout: HumanDuration,
+    /// Timeout for opening a connection, including the TLS handshake. Default: 1s.
+    pub(crate) connect_timeout: Millis<1, { 10 * MINUTE }, SECOND>,
     /// Timeout from the end of the request to the start of the response, across all attempts. The
-    /// client then gets 504. Default: 15s. Range: 1ms to 10m.
+    /// client then gets 504. Default: 15s.
     ///
     /// It does not limit uploads or a response that has started. A client's `grpc-timeout` also
     /// applies, from the start of the call.
@@ -89,31 +82,32 @@ pub(crate) struct RawUpstream {
     /// Fixed timeouts apply to an endpoint that stops reading (30s) or, over HTTP/1.1, stops
     /// sending (11m; 1h on a WebSocket). A route with `timeout: off` has no 11m limit, and its
     /// HTTP/2 endpoints may pause an upload for any time.
-    pub(crate) timeout: HumanDuration,
-    /// Timeout like `timeout`, but for each attempt. 0s disables it. Default: 0s. Range: 0s to 10m.
+    pub(crate) timeout: Millis<1, { 10 * MINUTE }, { 15 * SECOND }>,
+    /// Timeout like `timeout`, but for each attempt. 0s disables it. Default: 0s.
     ///
     /// It does not apply on a route with a `timeout` of its own.
-    pub(crate) per_try_timeout: HumanDuration,
+    pub(crate) per_try_timeout: Millis<0, { 10 * MINUTE }>,
     /// Time for which an idle connection stays open. With 0s, each HTTP/1.1 request uses a new
-    /// connection. Default: 30s. Range: 0s to 1h.
+    /// connection. Default: 30s.
     ///
     /// Set it below the endpoints' own idle timeout. Otherwise a `POST` can hit a closing
     /// connection and get 502. A shorter timeout in an endpoint's `Keep-Alive` header overrides it.
-    pub(crate) idle_timeout: HumanDuration,
+    pub(crate) idle_timeout: Millis<0, HOUR, { 30 * SECOND }>,
     /// Age at which a connection stops taking requests, with 10% jitter. `off` or 0s disables the
-    /// limit. Default: 1m. Range: 0s to 365d.
+    /// limit. Default: 1m.
     ///
     /// New connections reach the new servers behind one address, such as a Kubernetes Service.
     /// Requests in flight, streams and WebSockets continue. An HTTP/2 connection can take requests
     /// for one more second. A connection with an NTLM or Negotiate login has no maximum age.
-    pub(crate) max_connection_age: Timeout,
+    pub(crate) max_connection_age: Bounded<Timeout, 0, { 365 * DAY }, MINUTE>,
     /// Forwards interim responses, such as `103 Early Hints`, to HTTP/1.1 and HTTP/2 clients.
     /// Default: `true`.
     ///
     /// Turn it off for clients that mistake them for the final response, as Python's `http.client`
     /// does.
     pub(crate) interim_responses: bool,
-    /// Maximum number of retries per request. Without `retry_on`, each needs another endpoint. Default: 2. Range: 0 to 10.
+    /// Maximum number of retries per request. Without `retry_on`, each needs another endpoint.
+    /// Default: 2.
     ///
     /// The edge retries after a timeout, a closed connection, or a 502, 503 or 504 without
     /// `Retry-After`. It retries only `GET`, `HEAD`, `OPTIONS`, `PUT` and `DELETE`, with at most 64
@@ -125,8 +119,7 @@ pub(crate) struct RawUpstream {
     /// A request that no endpoint has processed is resent with any method and uses no retry. This
     /// covers failed connection attempts, `REFUSED_STREAM` and GOAWAY. With 0, keep `idle_timeout`
     /// below the upstream's own: a request fails if its connection closes while it is sent.
-    #[cfg_attr(test, schemars(range(min = RETRIES.min, max = RETRIES.max)))]
-    pub(crate) retries: u64,
+    pub(crate) retries: Integer<0, 10, 2>,
     /// Responses to retry: statuses (`429`, `5xx`) and gRPC codes (`unavailable`). Add
     /// `non_idempotent` to retry every method. Default: as described for `retries`.
     ///
@@ -150,14 +143,12 @@ pub(crate) struct RawUpstream {
     /// An outlier stays ejected for as long as its breaker would stay open.
     pub(crate) outlier_detection: Option<RawOutliers>,
     /// Maximum number of concurrent requests, excluding WebSocket connections. Further requests get
-    /// 503 (`overflow`). 0 disables the limit. Default: 0. Range: 0 to 1000000.
-    #[cfg_attr(test, schemars(range(min = REQUESTS_MAX.min, max = REQUESTS_MAX.max)))]
-    pub(crate) max_requests: u64,
+    /// 503 (`overflow`). 0 disables the limit. Default: 0.
+    pub(crate) max_requests: Integer<0, 1_000_000>,
 }
 
 impl Default for RawUpstream {
     fn default() -> Self {
-        let seconds = |seconds| HumanDuration(Duration::from_secs(seconds));
         Self {
             endpoints: Vec::new(),
             protocol: RawProtocol::Http1,
@@ -166,26 +157,26 @@ impl Default for RawUpstream {
             host: String::new(),
             hash_by: String::new(),
             sticky_cookie: None,
-            slow_start: seconds(0),
+            slow_start: Bounded::default(),
             health_check: None,
-            connect_timeout: seconds(1),
-            timeout: seconds(15),
-            per_try_timeout: seconds(0),
-            idle_timeout: seconds(30),
-            max_connection_age: Timeout::After(seconds(60)),
+            connect_timeout: Bounded::default(),
+            timeout: Bounded::default(),
+            per_try_timeout: Bounded::default(),
+            idle_timeout: Bounded::default(),
+            max_connection_age: Bounded::default(),
             interim_responses: true,
-            retries: 2,
+            retries: Bounded::default(),
             retry_on: None,
             circuit_breaker: None,
             outlier_detection: None,
-            max_requests: 0,
+            max_requests: Bounded::default(),
         }
     }
 }
 
 /// HTTP version used with endpoints.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawProtocol {
     /// HTTP/1.1.
@@ -195,8 +186,8 @@ pub(crate) enum RawProtocol {
 }
 
 /// TLS for outgoing connections.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Default, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawUpstreamTls {
     /// PEM file with the CAs that verify the server, relative to this file. Default: the system's
@@ -211,8 +202,8 @@ pub(crate) struct RawUpstreamTls {
 }
 
 /// Load-balancing policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawBalance {
     /// Picks the better of two random endpoints, by recent latency, requests in flight and errors.
@@ -226,8 +217,8 @@ pub(crate) enum RawBalance {
 }
 
 /// Active health checks.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawHealthCheck {
     /// Type of check. Default: `http`.
@@ -235,19 +226,19 @@ pub(crate) struct RawHealthCheck {
     /// Path that `http` checks request. Default: `/`.
     pub(crate) path: String,
     /// Statuses and classes of statuses that pass an `http` check, such as `[200, 401]`. Default:
-    /// `[2xx, 3xx]`. Range: 1 to 64 entries.
+    /// `[2xx, 3xx]`. Range: 1 to {HEALTH_STATUSES_MAX} entries.
     #[cfg_attr(test, schemars(with = "Vec<RawStatus>"))]
     pub(crate) expected_statuses: Vec<String>,
     /// `Host` header of `http` and `grpc` checks. Default: the upstream's `host`, or else the
     /// endpoint as written.
     pub(crate) host: String,
     /// Headers that `http` and `grpc` checks send. Values can contain `${env:NAME}` and
-    /// `${file:PATH}`. Default: none. Range: at most 16 entries.
+    /// `${file:PATH}`. Default: none. Range: at most {HEALTH_HEADERS_MAX} entries.
     pub(crate) headers: BTreeMap<String, String>,
-    /// Time between checks. Default: 5s. Range: 1ms to 10m.
-    pub(crate) interval: HumanDuration,
-    /// Timeout for one check. Default: 1s. Range: 1ms to 10m.
-    pub(crate) timeout: HumanDuration,
+    /// Time between checks. Default: 5s.
+    pub(crate) interval: Millis<1, { 10 * MINUTE }, { 5 * SECOND }>,
+    /// Timeout for one check. Default: 1s.
+    pub(crate) timeout: Millis<1, { 10 * MINUTE }, SECOND>,
 }
 
 impl Default for RawHealthCheck {
@@ -258,15 +249,15 @@ impl Default for RawHealthCheck {
             expected_statuses: vec!["2xx".to_owned(), "3xx".to_owned()],
             host: String::new(),
             headers: BTreeMap::new(),
-            interval: HumanDuration(Duration::from_secs(5)),
-            timeout: HumanDuration(Duration::from_secs(1)),
+            interval: Bounded::default(),
+            timeout: Bounded::default(),
         }
     }
 }
 
 /// Type of health check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawHealthCheckKind {
     /// A `GET` request must return one of `expected_statuses`.

@@ -1,15 +1,13 @@
 //! The raw entries of `webhooks`.
 
-use std::time::Duration;
+use serde::Deserialize;
 
-use serde::{Deserialize, Serialize};
-
-use crate::quantity::HumanDuration;
+use super::bounded::{Millis, SECOND};
 use crate::webhook::WebhookEvent;
 
 /// A receiver of signed events.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawWebhook {
     /// URL to which events are posted. It may contain `${env:NAME}` and `${file:PATH}`. Required.
@@ -24,9 +22,9 @@ pub(crate) struct RawWebhook {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Vec<WebhookEvent>"))]
     pub(crate) events: Option<Vec<WebhookEvent>>,
-    /// Timeout for one attempt. Default: 15s. Range: 100ms to 30s.
-    #[serde(default = "default_timeout")]
-    pub(crate) timeout: HumanDuration,
+    /// Timeout for one attempt. Default: 15s.
+    #[serde(default)]
+    pub(crate) timeout: Millis<100, { 30 * SECOND }, { 15 * SECOND }>,
     /// PEM file with the CAs that verify the receiver. Default: the system's CAs.
     #[serde(default)]
     pub(crate) ca: String,
@@ -42,8 +40,4 @@ impl RawWebhook {
     pub(crate) fn events(&self) -> &[WebhookEvent] {
         self.events.as_deref().unwrap_or(&WebhookEvent::ALL)
     }
-}
-
-const fn default_timeout() -> HumanDuration {
-    HumanDuration(Duration::from_secs(15))
 }

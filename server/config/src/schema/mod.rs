@@ -90,6 +90,9 @@ fn section(schema: &Value) -> Option<(&Value, &'static str)> {
 mod defaults_tests;
 
 #[cfg(test)]
+mod range_tests;
+
+#[cfg(test)]
 mod spelling_tests;
 
 #[cfg(test)]

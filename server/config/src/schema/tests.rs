@@ -9,6 +9,7 @@ use schemars::transform::{RecursiveTransform, Transform as _};
 use serde_json::Value;
 use tollgate_testing::generated::assert_current;
 
+use super::range_tests::describe_range;
 use super::spelling_tests::published;
 use crate::raw::RawConfig;
 use crate::{Config, document};
@@ -20,6 +21,7 @@ pub(super) fn schema_value() -> Value {
     let generator = SchemaSettings::draft2020_12().into_generator();
     let mut schema = generator.into_root_schema_for::<RawConfig>();
     RecursiveTransform(unwrap_lines).transform(&mut schema);
+    RecursiveTransform(describe_range).transform(&mut schema);
     schema.to_value()
 }
 

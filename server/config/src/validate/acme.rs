@@ -14,12 +14,10 @@ use super::{Field, Inputs};
 use crate::Component;
 use crate::acme::{Acme, ChallengeKind, ExternalAccount};
 use crate::cluster::PeerSecret;
+use crate::raw::lengths::{ACME_HOSTS_MAX, SEALING_KEYS_MAX};
 use crate::raw::{RawAcme, RawConfig, RawExternalAccount};
 use crate::report::excerpt;
 
-/// Names of one certificate at Let's Encrypt.
-const HOSTS_MAX: usize = 100;
-const SEALING_KEYS_MAX: usize = 8;
 const SEALING_KEY_BYTES_MIN: usize = 32;
 
 pub(super) fn validate(
@@ -146,7 +144,7 @@ fn hosts(list: &Field<'_>, raw: &[String], inputs: &mut Inputs) -> Vec<String> {
             "list the DNS names that lead to the edge",
         );
     }
-    let (fits, mut hosts) = (list.check_len(raw.len(), HOSTS_MAX), Vec::new());
+    let (fits, mut hosts) = (list.check_len(raw.len(), ACME_HOSTS_MAX), Vec::new());
     for (field, text) in list.items(raw).filter(|_| fits) {
         let Some(text) = expand_for_all(&field, text, false, inputs) else { continue };
         let is_name =

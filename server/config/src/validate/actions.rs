@@ -24,8 +24,8 @@ use super::upstreams::Services;
 use super::{Field, Inputs, compose, compression, cors, hints};
 use crate::quantity::{ByteSize, HumanDuration, SizeLimit, Timeout};
 use crate::raw::{
-    BODY_BYTES, REDIRECTS, RawCacheHeaders, RawDeprecated, RawForward, RawHeaderEdits, RawRedirect,
-    RawReply, RawRoute, RawRouteUnavailable, STATUSES, TIMEOUT_MAX,
+    Quantity as _, REDIRECTS, Ranged, RawCacheHeaders, RawDeprecated, RawForward, RawHeaderEdits,
+    RawRedirect, RawReply, RawRoute, RawRouteUnavailable,
 };
 use crate::report::excerpt;
 
@@ -136,10 +136,11 @@ fn forward_action(
     context: RouteContext<'_>,
 ) -> Option<Forward> {
     let RouteContext { id: route, matches, services, rollouts, .. } = context;
-    let bytes = match raw.max_body_size {
+    let size = Ranged::from(raw.max_body_size);
+    let bytes = match size.value {
         SizeLimit::Off => u64::MAX,
         SizeLimit::Bytes(bytes) => {
-            field.key("max_body_size").size(ByteSize(bytes), BODY_BYTES) as u64
+            field.key("max_body_size").size(size.with(ByteSize(bytes))) as u64
         }
     };
     let target = path_rewrite(&field.key("path"), &raw.path, matches);
@@ -152,18 +153,18 @@ fn forward_action(
         );
     }
     let host = host_header(&field.key("host"), &raw.host);
-    let answer_timeout = match raw.timeout {
+    let answer_timeout = match raw.timeout.unchecked {
         Timeout::Off => ResponseTimeout::Off,
         Timeout::After(length) if length.0.is_zero() => ResponseTimeout::Inherit,
         Timeout::After(length) => {
-            if length.0 > TIMEOUT_MAX {
-                let max = HumanDuration(TIMEOUT_MAX);
+            let max = HumanDuration::FROM_NUMBER(Ranged::from(raw.timeout).max);
+            if length > max {
                 field.key("timeout").reject(
                     format!("`timeout` must be at most {max}, found {length}"),
                     "write `timeout: off` for long polling and event streams",
                 );
             }
-            ResponseTimeout::After(length.0.min(TIMEOUT_MAX))
+            ResponseTimeout::After(length.0.min(max.0))
         }
     };
     let breaker = raw.circuit_breaker.as_ref();
@@ -244,8 +245,8 @@ fn redirect_action(field: &Field<'_>, raw: &RawRedirect, matches: Option<&Match>
 }
 
 pub(super) fn direct_response(field: &Field<'_>, raw: &RawReply) -> DirectResponse {
-    field.key("status").integer(raw.status, STATUSES);
-    DirectResponse { status: status(raw.status), body: raw.body.clone().into() }
+    field.key("status").integer(raw.status);
+    DirectResponse { status: status(raw.status.unchecked), body: raw.body.clone().into() }
 }
 
 fn path_rewrite(field: &Field<'_>, text: &str, matches: Option<&Match>) -> Option<Rewrite> {

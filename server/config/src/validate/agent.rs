@@ -53,7 +53,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) ->
         section.key("token").error(message);
     }
     let field = section.key("max_staleness");
-    let staleness_max = field.duration(raw.max_staleness, raw::STALENESS_MAX);
+    let staleness_max = field.duration(raw.max_staleness);
     // The stand-in for an invalid address is never used: the issue is recorded.
     let unused = SocketAddr::from(([127, 0, 0, 1], 0));
     Agent {

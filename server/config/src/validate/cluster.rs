@@ -7,6 +7,7 @@ use std::path::Path;
 use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, Tls};
 use tollgate_raft::durable::Durability;
 use tollgate_raft::meta::{MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
+use tollgate_raft::network::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
 
 use super::listeners::key_of;
@@ -25,10 +26,10 @@ pub(super) fn validate(
     base_dir: &Path,
 ) -> Option<Cluster> {
     let section = root.key("cluster");
-    let groups = raw.groups.map(|groups| section.key("groups").integer(groups, raw::GROUPS) as u32);
+    let groups = raw.groups.map(|groups| section.key("groups").integer(groups) as u32);
     let layout = layout(&section, raw);
     let level = &section.key("max_feature_level");
-    level.integer(raw.max_feature_level, raw::FEATURE_LEVEL);
+    level.integer(raw.max_feature_level);
     let timers = timers(&section, raw);
     let preferred_leaders = preferred_leaders(&section, raw);
     let members = members(&section.key("members"), &raw.members, raw.replicas.is_some());
@@ -101,10 +102,10 @@ fn layout(section: &Field<'_>, raw: &raw::RawCluster) -> Layout {
         zones.insert(name.clone(), member.zone.clone());
     }
     let field = section.key("replace_after");
-    if !is_set && raw.replace_after.0 != raw::RawCluster::default().replace_after.0 {
+    if !is_set && raw.replace_after != Default::default() {
         field.requires("cluster.replicas");
     }
-    let replace_after = field.duration_in(raw.replace_after, raw::REMOVE_AFTER);
+    let replace_after = field.duration(raw.replace_after);
     let replicas = raw.replicas.and_then(|replicas| u32::try_from(replicas).ok());
     Layout { replicas, zone, zones, replace_after }
 }
@@ -122,9 +123,9 @@ fn own_zone(field: &Field<'_>, raw: &raw::RawCluster) -> String {
 }
 
 fn auto_join(section: &Field<'_>, raw: &raw::RawAutoJoin) -> Option<AutoJoin> {
-    let remove_after = section.key("remove_after").duration_in(raw.remove_after, raw::REMOVE_AFTER);
+    let remove_after = section.key("remove_after").duration(raw.remove_after);
     if raw.address.is_empty() {
-        if raw.remove_after.0 != raw::RawAutoJoin::default().remove_after.0 {
+        if raw.remove_after != Default::default() {
             section.key("remove_after").requires("cluster.auto_join.address");
         }
         return None;
@@ -139,11 +140,10 @@ fn auto_join(section: &Field<'_>, raw: &raw::RawAutoJoin) -> Option<AutoJoin> {
 }
 
 fn timers(section: &Field<'_>, raw: &raw::RawCluster) -> Timers {
-    let heartbeat =
-        section.key("heartbeat_interval").duration_in(raw.heartbeat_interval, raw::HEARTBEAT);
+    let heartbeat = section.key("heartbeat_interval").duration(raw.heartbeat_interval);
     let (field, min) = (section.key("election_timeout"), heartbeat.saturating_mul(HEARTBEATS_MIN));
-    let election = raw.election_timeout.map(|length| field.duration_in(length, raw::ELECTION));
-    if let Some(found) = raw.election_timeout.filter(|found| found.0 < min)
+    let election = raw.election_timeout.map(|length| field.duration(length));
+    if let Some(found) = raw.election_timeout.map(|it| it.unchecked).filter(|found| found.0 < min)
         && !section.section("cluster").has_errors()
     {
         let min = HumanDuration(min);
@@ -351,11 +351,12 @@ fn peer_secret(field: &Field<'_>, text: &str, base_dir: &Path) -> Option<PeerSec
         "" => Err("a cluster requires `cluster.secret`".to_owned()),
         _ => secret::resolve_secret(text, base_dir),
     };
-    let fits = |bytes: &Vec<u8>| {
-        (raw::SECRET_BYTES.min..=raw::SECRET_BYTES.max).contains(&(bytes.len() as u64))
-    };
+    let fits = |bytes: &Vec<u8>| (SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&bytes.len());
     let read = read.and_then(|bytes| {
-        let error = format!("the cluster secret must be 16 to 1024 bytes, found {}", bytes.len());
+        let error = format!(
+            "the cluster secret must be {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, found {}",
+            bytes.len()
+        );
         Some(bytes).filter(fits).ok_or(error)
     });
     match read {
@@ -371,7 +372,7 @@ fn peer_secret(field: &Field<'_>, text: &str, base_dir: &Path) -> Option<PeerSec
 
 /// The highest feature level that the node accepts; `None` for all it supports.
 pub(super) fn level_max(raw: &raw::RawCluster) -> Option<u32> {
-    u32::try_from(raw.max_feature_level).ok().filter(|level| *level > 0)
+    u32::try_from(raw.max_feature_level.unchecked).ok().filter(|level| *level > 0)
 }
 
 #[cfg(test)]

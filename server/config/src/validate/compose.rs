@@ -16,8 +16,7 @@ use super::transform::{
     body_edits, check_identity_vars, request_edits, single_pointer, status_map, upstream_method,
 };
 use super::{Field, Inputs};
-use crate::quantity::HumanDuration;
-use crate::raw::{COMPOSE_TIMEOUT, OFF, RawCompose, RawLeg, TRANSFORM_BYTES};
+use crate::raw::{OFF, RawCompose, RawLeg};
 use crate::report::excerpt;
 
 const NAME_BYTES_MAX: usize = 64;
@@ -28,12 +27,12 @@ pub(super) fn validate(
     context: RouteContext<'_>,
     inputs: &mut Inputs,
 ) -> Option<Composition> {
-    let timeout = field.key("timeout").duration_in(raw.timeout, COMPOSE_TIMEOUT);
+    let timeout = field.key("timeout").duration(raw.timeout);
     let errors = match &*raw.errors {
         OFF => None,
         text => single_pointer(&field.key("errors"), text),
     };
-    let bytes = field.key("max_body_size").buffer_size(raw.max_body_size, TRANSFORM_BYTES);
+    let bytes = field.key("max_body_size").buffer_size(raw.max_body_size.into());
     let body_bytes_max = bytes as u64;
     let section = field.key("requests");
     if raw.requests.is_empty() {
@@ -85,8 +84,7 @@ fn build_leg(
     inputs: &mut Inputs,
 ) -> Option<Leg> {
     let path = &context.matches?.path;
-    let HumanDuration(own) = raw.timeout;
-    field.key("timeout").duration(raw.timeout, *COMPOSE_TIMEOUT.end());
+    let own = field.key("timeout").duration(raw.timeout);
     let timeout = if own.is_zero() { timeout } else { own.min(timeout) };
     let target = field.key("path").check(LegTarget::parse(&raw.path, path, earlier));
     target.iter().for_each(|target| check_identity_vars(&field.key("path"), target.identity()));

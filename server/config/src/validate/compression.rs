@@ -3,9 +3,8 @@
 use tollgate_edge::{Coding, Compression};
 
 use super::{Field, is_header_name};
-use crate::raw::{COMPRESSED_BYTES, RawCompression, RawEncoding};
-
-const TYPES_MAX: usize = 64;
+use crate::raw::lengths::COMPRESSED_TYPES_MAX;
+use crate::raw::{RawCompression, RawEncoding};
 
 pub(super) fn validate(field: &Field<'_>, raw: &RawCompression) -> Compression {
     for (key, is_empty) in
@@ -17,13 +16,13 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawCompression) -> Compression {
         }
     }
     let list = field.key("types");
-    list.check_len(raw.types.len(), TYPES_MAX);
+    list.check_len(raw.types.len(), COMPRESSED_TYPES_MAX);
     let types = list.items(&raw.types).map(|(field, text)| media_type(&field, text)).collect();
     let codings = raw.encodings.iter().map(|encoding| match encoding {
         RawEncoding::Zstd => Coding::Zstd,
         RawEncoding::Gzip => Coding::Gzip,
     });
-    let bytes_min = field.key("min_size").size(raw.min_size, COMPRESSED_BYTES) as u64;
+    let bytes_min = field.key("min_size").size(raw.min_size) as u64;
     Compression { codings: codings.collect(), types, bytes_min }
 }
 

@@ -4,7 +4,7 @@ use http::HeaderName;
 use tollgate_edge::{Cors, Origin};
 
 use super::Field;
-use crate::raw::{CORS_AGE_MAX, RawCors};
+use crate::raw::RawCors;
 use crate::report::excerpt;
 
 /// The methods that browsers send in upper case, however a script spells them (Fetch, "Methods").
@@ -30,7 +30,7 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawCors) -> Cors {
         headers: cors_names(field, "headers", &raw.headers),
         expose: cors_names(field, "expose", &raw.expose),
         credentials: raw.credentials,
-        max_age: field.key("max_age").duration(raw.max_age, CORS_AGE_MAX),
+        max_age: field.key("max_age").duration(raw.max_age),
     }
 }
 

@@ -5,13 +5,12 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::decode::PartialDocument;
 use crate::document::KeyPath;
 use crate::quantity::{ByteSize, HumanDuration, SizeLimit};
-use crate::raw::{Range, RawPaths};
+use crate::raw::{Quantity, Ranged, RawPaths};
 use crate::report::{Issue, Issues, Report, excerpt};
 use crate::spelling::foreign_keys::section_advice;
 use crate::suggest::did_you_mean;
@@ -241,50 +240,37 @@ impl<'a> Field<'a> {
         count <= max
     }
 
-    pub(super) fn integer(&self, number: u64, Range { min, max }: Range) -> usize {
-        usize::try_from(self.in_range(number, min..=max, |number| number)).unwrap_or(usize::MAX)
+    pub(super) fn integer(&self, number: impl Into<Ranged<u64>>) -> usize {
+        usize::try_from(self.in_range(number.into())).unwrap_or(usize::MAX)
     }
 
-    pub(super) fn size(&self, size: ByteSize, Range { min, max }: Range) -> usize {
-        usize::try_from(self.in_range(size.0, min..=max, ByteSize)).unwrap_or(usize::MAX)
+    pub(super) fn size(&self, size: impl Into<Ranged<ByteSize>>) -> usize {
+        usize::try_from(self.in_range(size.into()).0).unwrap_or(usize::MAX)
     }
 
     /// The limit of something that is held in memory, and so keeps its range even with `off`.
-    pub(super) fn buffer_size(&self, limit: SizeLimit, range: Range) -> usize {
-        let max = ByteSize(range.max);
-        let SizeLimit::Bytes(bytes) = limit else {
+    pub(super) fn buffer_size(&self, limit: Ranged<SizeLimit>) -> usize {
+        let max = ByteSize(limit.max);
+        let SizeLimit::Bytes(bytes) = limit.value else {
             let message = format!("`off` means {max} here, because the edge holds this in memory");
             self.warn(message, format!("write `{max}`"));
-            return self.size(max, range);
+            return self.size(limit.with(max));
         };
-        self.size(ByteSize(bytes), range)
+        self.size(limit.with(ByteSize(bytes)))
     }
 
-    pub(super) fn percent(&self, percent: f64) -> f64 {
-        self.in_range(percent, 0.0..=100.0, |percent| percent)
+    pub(super) fn percent(&self, percent: impl Into<Ranged<f64>>) -> f64 {
+        self.in_range(percent.into())
     }
 
-    pub(super) fn duration(&self, length: HumanDuration, max: Duration) -> Duration {
-        self.duration_in(length, Duration::ZERO..=max)
+    pub(super) fn duration(&self, length: impl Into<Ranged<HumanDuration>>) -> Duration {
+        self.in_range(length.into()).0
     }
 
-    pub(super) fn duration_in(
-        &self,
-        length: HumanDuration,
-        range: RangeInclusive<Duration>,
-    ) -> Duration {
-        self.in_range(length.0, range, HumanDuration)
-    }
-
-    pub(super) fn in_range<T: Copy + PartialOrd, D: Display>(
-        &self,
-        value: T,
-        range: RangeInclusive<T>,
-        display: impl Fn(T) -> D,
-    ) -> T {
-        if !range.contains(&value) {
-            let (min, max) = range.into_inner();
-            let [min, max, value] = [min, max, value].map(display);
+    pub(super) fn in_range<T: Quantity + PartialOrd + Display>(&self, ranged: Ranged<T>) -> T {
+        let value = ranged.value;
+        let [min, max] = [ranged.min, ranged.max].map(T::FROM_NUMBER);
+        if !(min..=max).contains(&value) {
             let message =
                 format!("`{}` must be between {min} and {max}, found {value}", self.name());
             self.error_with_help(message, section_advice(&self.path));

@@ -12,6 +12,7 @@ use super::listeners::{allow_from, listener_address, listener_tls, refuse_overla
 use super::route_table::client_from;
 use super::route_warnings::proxy_networks;
 use super::secret::resolve_token;
+use crate::raw::lengths::EXTRA_ADDRESSES_MAX;
 use crate::raw::{self, RawEdgeAddress, RawEdgeListener, RawTls};
 use crate::report::excerpt;
 use crate::{BearerToken, EdgeConnectionConfig, EdgeListenerConfig, LogTarget};
@@ -24,7 +25,7 @@ struct AddressOptions<'a> {
     /// Proxies trusted on this address.
     trusted_proxies: &'a [String],
     redirect_to_https: bool,
-    https_port: u64,
+    https_port: raw::HttpsPort,
 }
 
 /// The edge's primary address, if any, and its extra ones. `taken` holds the addresses of other
@@ -46,7 +47,7 @@ pub(super) fn edge_addresses(
     }
     let first = free_address(&listener, &raw.address, &taken);
     taken.extend(first.map(|first| ("edge".to_owned(), first)));
-    if !section.check_len(raw.additional_addresses.len(), raw::EXTRA_ADDRESSES_MAX) {
+    if !section.check_len(raw.additional_addresses.len(), EXTRA_ADDRESSES_MAX) {
         return (first, Vec::new());
     }
     let mut others = Vec::new();
@@ -136,10 +137,10 @@ fn edge_listener(
              redirect_to_https: true}]`",
         );
     }
-    if options.https_port > 0 && !options.redirect_to_https && !is_reported("redirect_to_https") {
+    let port = listener.key("https_port").integer(options.https_port);
+    if port > 0 && !options.redirect_to_https && !is_reported("redirect_to_https") {
         listener.key("https_port").requires("redirect_to_https");
     }
-    let port = listener.key("https_port").integer(options.https_port, raw::HTTPS_PORT);
     let port = u16::try_from(port).ok().filter(|port| *port > 0);
     // Invalid entries are reported where the list is parsed.
     let proxies = || options.trusted_proxies.iter().filter_map(|text| parse_network(text));
@@ -162,7 +163,7 @@ pub(super) fn connection_config(
     let head_bytes_max = &listener.key("max_header_size");
     let mode = log_mode(listener, raw);
     EdgeConnectionConfig {
-        head_bytes_max: head_bytes_max.buffer_size(raw.max_header_size, raw::HEAD_BYTES),
+        head_bytes_max: head_bytes_max.buffer_size(raw.max_header_size.into()),
         log: match &*raw.access_log {
             "" => None,
             "stdout" => Some(LogTarget::Stdout),

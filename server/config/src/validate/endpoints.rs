@@ -8,7 +8,8 @@ use http::uri::Authority;
 
 use super::{Field, Inputs};
 use crate::Component;
-use crate::raw::{ENDPOINTS_MAX, RawUpstreamTls};
+use crate::raw::RawUpstreamTls;
+use crate::raw::lengths::ENDPOINTS_MAX;
 use crate::report::excerpt;
 
 const FORMS: &str = "write `HOST:PORT`, `http://HOST:PORT` or `https://HOST`";

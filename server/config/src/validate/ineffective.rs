@@ -78,8 +78,10 @@ fn warn_of_decision_timeout(root: &Field<'_>, raw: &RawConfig) {
     let is_set = root.document().is_set(&["upstreams", name, "timeout"]);
     let Some(nodes) = raw.upstreams.get(name).filter(|_| is_set) else { return };
     let issuers = raw.providers.values().filter_map(|it| it.introspection.as_ref());
-    if let Some(longest) =
-        issuers.map(|it| it.timeout.0).max().filter(|it| *it * 2 >= nodes.timeout.0)
+    if let Some(longest) = issuers
+        .map(|it| it.timeout.unchecked.0)
+        .max()
+        .filter(|it| *it * 2 >= nodes.timeout.unchecked.0)
     {
         root.key("upstreams").key(name).key("timeout").warn(
             format!("each of its two attempts ends before an introspection's `timeout` of {longest:?}"),

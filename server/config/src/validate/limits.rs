@@ -6,18 +6,16 @@ use std::time::Duration;
 use tollgate_auth::Aliases;
 use tollgate_core::limit::{Mode, Quota, Rules};
 
-use super::{Field, Inputs, LIST_LEN_MAX, long_term};
+use super::{Field, Inputs, long_term};
 use crate::named_limits::{self, LimitOptions};
 use crate::quantity::{HumanDuration, WindowText};
 use crate::quota::{LEASED_OVERDRAFT, QuotaField, QuotaSpec};
-use crate::raw::{ENTRIES, RawAlgorithm, RawConfig, RawLimit, RawMode, RawOnUnavailable};
+use crate::raw::lengths::{ENTRIES_MAX, LIST_LEN_MAX};
+use crate::raw::{RawAlgorithm, RawConfig, RawLimit, RawMode, RawOnUnavailable};
 use crate::report::excerpt;
 
 /// Bytes of a limit's name: it is repeated in paths, statistics and every request.
 const LIMIT_NAME_BYTES_MAX: usize = 64;
-
-/// The longest `wait`. Clients and load balancers commonly give up after a minute.
-const WAIT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn validate(
     root: &Field<'_>,
@@ -71,7 +69,7 @@ pub(super) fn validate(
 /// The longest delay; zero if the limit does not queue.
 fn wait(field: &Field<'_>, raw: &RawLimit, quota: &Quota) -> Duration {
     let Some(written) = raw.wait else { return Duration::ZERO };
-    let wait = field.duration_in(written, Duration::from_millis(1)..=WAIT_MAX);
+    let wait = field.duration(written);
     if quota.algorithm.burst().is_none() {
         field.reject("`wait` requires a token bucket", "write the limit as `rate: 10/s`");
     } else if raw.mode.is_some_and(|mode| mode != RawMode::Exact) {
@@ -79,6 +77,7 @@ fn wait(field: &Field<'_>, raw: &RawLimit, quota: &Quota) -> Duration {
     } else if quota.limit > 0
         && wait.as_nanos() * u128::from(quota.limit) < quota.window.nanos().into()
     {
+        let written = written.unchecked;
         field.warn(
             format!("`wait: {written}` is shorter than the time between two hits, so hardly any request queues"),
             "to queue N requests, set `wait` to N divided by the rate",
@@ -124,7 +123,7 @@ fn check_by_keys(field: &Field<'_>, keys: &[String], entries_max: usize) -> bool
         );
         field.reject(message, "remove keys from `by`, or raise `bounds.max_entries`");
     }
-    keys.len() < entries_max && keys.len() as u64 <= ENTRIES.max
+    keys.len() < entries_max && keys.len() <= ENTRIES_MAX
 }
 
 /// The limit's quota. A key that failed to decode is not also reported as missing.

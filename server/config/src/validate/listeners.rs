@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use ipnet::IpNet;
 use tollgate_auth::parse_network;
@@ -13,12 +12,12 @@ use tollgate_listen::tls::{
 
 use super::edge::{connection_config, edge_addresses, edge_token, primary_listener};
 use super::{Field, is_header_name};
+use crate::raw::lengths::{
+    ALLOW_FROM_MAX, CERTIFICATES_MAX, CLIENT_SANS_MAX, ROLES_MAX, SOCKET_PATH_BYTES_MAX,
+};
 use crate::raw::{self, RawClientAuth, RawForwardAuth, RawTls};
 use crate::report::excerpt;
 use crate::{CertificateRole, Listeners};
-
-/// The OS limit on a Unix socket path.
-const SOCKET_PATH_BYTES_MAX: usize = 107;
 
 pub(super) fn validate(root: &Field<'_>, raw: &raw::RawListeners, base_dir: &Path) -> Listeners {
     let section = root.key("listeners");
@@ -97,13 +96,13 @@ pub(super) fn allow_from(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
 }
 
 fn bounded_networks(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
-    let fits = section.check_len(raw.len(), raw::ALLOW_FROM_MAX);
+    let fits = section.check_len(raw.len(), ALLOW_FROM_MAX);
     if fits { networks(section, raw) } else { Vec::new() }
 }
 
 /// DNS names, without ports or wildcards.
 fn host_names(section: &Field<'_>, raw: &[String]) -> Vec<String> {
-    if !section.check_len(raw.len(), raw::ALLOW_FROM_MAX) {
+    if !section.check_len(raw.len(), ALLOW_FROM_MAX) {
         return Vec::new();
     }
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
@@ -135,7 +134,7 @@ pub(super) fn certificate_header(listener: &Field<'_>, raw: &RawForwardAuth) -> 
 fn roles(listener: &Field<'_>, raw: &raw::RawAdminListener) -> Vec<CertificateRole> {
     let section = listener.key("roles");
     let count = raw.roles.len();
-    if !section.check_len(count, raw::ROLES_MAX) {
+    if !section.check_len(count, ROLES_MAX) {
         return Vec::new();
     }
     let client_ca = listener.key("tls");
@@ -213,14 +212,11 @@ pub(super) fn socket_path(listener: &Field<'_>, text: &str, base_dir: &Path) -> 
 }
 
 fn connection_age(listener: &Field<'_>, raw: &raw::RawListeners) -> ConnectionAge {
-    let length = |key: &str, length| {
-        let length = listener.key(key).duration(length, raw::CONNECTION_AGE_MAX);
-        (length > Duration::ZERO).then_some(length)
-    };
-    ConnectionAge {
-        max: length("max_connection_age", raw.grpc.max_connection_age),
-        grace: length("max_connection_age_grace", raw.grpc.max_connection_age_grace),
-    }
+    let max = listener.key("max_connection_age").duration(raw.grpc.max_connection_age);
+    let grace =
+        listener.key("max_connection_age_grace").duration(raw.grpc.max_connection_age_grace);
+    let [max, grace] = [max, grace].map(|length| (!length.is_zero()).then_some(length));
+    ConnectionAge { max, grace }
 }
 
 pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) -> Option<Tls> {
@@ -285,7 +281,7 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
 /// Extra certificates, each validated at its own position.
 fn extra_certificates(section: &Field<'_>, raw: &RawTls, base_dir: &Path) -> Vec<KeyPairFiles> {
     let section = section.key("certificates");
-    if !section.check_len(raw.certificates.len(), raw::CERTIFICATES_MAX) {
+    if !section.check_len(raw.certificates.len(), CERTIFICATES_MAX) {
         return Vec::new();
     }
     let pairs = section.items(&raw.certificates).filter_map(|(field, pair)| {
@@ -297,7 +293,7 @@ fn extra_certificates(section: &Field<'_>, raw: &RawTls, base_dir: &Path) -> Vec
 
 fn client_sans(section: &Field<'_>, raw: &[String]) -> Vec<San> {
     let section = section.key("client_sans");
-    if !section.check_len(raw.len(), raw::CLIENT_SANS_MAX) {
+    if !section.check_len(raw.len(), CLIENT_SANS_MAX) {
         return Vec::new();
     }
     section.items(raw).filter_map(|(field, text)| san(&field, text)).collect()

@@ -54,7 +54,8 @@ pub(super) fn validate(
     let mut events = config.webhooks.values().flat_map(|webhook| webhook.events());
     let notifies = events.any(|event| *event != WebhookEvent::RolloutEnded);
     // A single node's ledger knows no feature level, and an earlier version must open its journal.
-    let keeps_books = !(1..LEVEL_OF_BOOKS.into()).contains(&config.cluster.max_feature_level);
+    let keeps_books =
+        !(1..LEVEL_OF_BOOKS.into()).contains(&config.cluster.max_feature_level.unchecked);
     let storage = Storage::Durable;
     (Quota { storage, notifies, keeps_old_days: true, keeps_books, ..quota }, calendar)
 }
@@ -199,7 +200,7 @@ fn chosen_key<'a>(name: &str, config: &'a RawConfig, raw: &'a RawLimit) -> Optio
 }
 
 fn require_storage(field: &Field<'_>, config: &RawConfig, inputs: &mut Inputs) {
-    let level = config.cluster.max_feature_level;
+    let level = config.cluster.max_feature_level.unchecked;
     if (1..LEVEL_OF_CUSTOMERS.into()).contains(&level) && !config.cluster.members.is_empty() {
         let message = format!("limit `{}` needs feature level {LEVEL_OF_CUSTOMERS}", field.name());
         field.reject(message, "remove `cluster.max_feature_level`");

@@ -59,15 +59,9 @@ use super::raw::{self, RawConfig};
 use super::report::{Issue, Issues, Report};
 use super::spelling::{self, UsedAliases};
 use super::{Config, Ledger, Node, SizeLimits, placeholder, ratelimit};
+use crate::raw::lengths::{HEADER_NAME_BYTES_MAX, LIST_LEN_MAX};
 use crate::route_defaults;
 use crate::{OriginBounds, ResponseOptions};
-
-/// Maximum named limits, and file or directory paths. Far more than a person writes; locating their
-/// errors takes quadratic time.
-const LIST_LEN_MAX: usize = 10_000;
-
-/// Maximum length of a header name, which every response repeats.
-const HEADER_NAME_BYTES_MAX: usize = 128;
 
 /// The configuration in `document`; relative paths in it start at `base_dir`. Leaves `document`
 /// with the documented names of its keys.
@@ -213,15 +207,12 @@ fn node(root: &Field<'_>, config: &RawConfig, base_dir: &Path) -> Node {
             "set `node.data_dir`, or `cluster.data_dir` in a cluster",
         );
     }
-    let workers = section.key("workers").integer(raw.workers, raw::WORKERS);
-    let max = raw::DRAIN_NOTICE_MAX;
-    let drain_notice = section.key("shutdown_delay").duration(raw.shutdown_delay, max);
+    let workers = section.key("workers").integer(raw.workers);
+    let drain_notice = section.key("shutdown_delay").duration(raw.shutdown_delay);
     Node {
         workers: NonZeroUsize::new(workers),
         drain_notice,
-        drain_timeout: section
-            .key("drain_timeout")
-            .duration(raw.drain_timeout, raw::DRAIN_TIMEOUT_MAX),
+        drain_timeout: section.key("drain_timeout").duration(raw.drain_timeout),
         data,
         requires_data: raw.require_data,
     }
@@ -232,21 +223,20 @@ fn bounds(root: &Field<'_>, raw: &raw::RawBounds) -> SizeLimits {
     let key = |name| section.key(name);
     check_in_flight_bytes(&key("max_in_flight_size"), raw);
     SizeLimits {
-        descriptors_max: key("max_descriptors").integer(raw.max_descriptors, raw::DESCRIPTORS),
-        entries_max: key("max_entries").integer(raw.max_entries, raw::ENTRIES),
-        key_bytes_max: key("max_key_size").size(raw.max_key_size, raw::KEY_BYTES),
-        value_bytes_max: key("max_value_size").size(raw.max_value_size, raw::VALUE_BYTES),
-        domain_bytes_max: key("max_domain_size").size(raw.max_domain_size, raw::DOMAIN_BYTES),
-        message_bytes_max: key("max_message_size").size(raw.max_message_size, raw::MESSAGE_BYTES),
-        in_flight_bytes_max: key("max_in_flight_size")
-            .size(raw.max_in_flight_size, raw::IN_FLIGHT_BYTES),
+        descriptors_max: key("max_descriptors").integer(raw.max_descriptors),
+        entries_max: key("max_entries").integer(raw.max_entries),
+        key_bytes_max: key("max_key_size").size(raw.max_key_size),
+        value_bytes_max: key("max_value_size").size(raw.max_value_size),
+        domain_bytes_max: key("max_domain_size").size(raw.max_domain_size),
+        message_bytes_max: key("max_message_size").size(raw.max_message_size),
+        in_flight_bytes_max: key("max_in_flight_size").size(raw.max_in_flight_size),
     }
 }
 
 fn check_in_flight_bytes(field: &Field<'_>, raw: &raw::RawBounds) {
-    let (message, all) = (raw.max_message_size, raw.max_in_flight_size);
+    let (message, all) = (raw.max_message_size.unchecked, raw.max_in_flight_size.unchecked);
     // A value below its own range is already reported.
-    if all.0 < message.0 && all.0 >= raw::IN_FLIGHT_BYTES.min {
+    if all.0 < message.0 && all.0 >= raw::Ranged::from(raw.max_in_flight_size).min {
         let expected = format!(
             "`max_in_flight_size` must be at least `max_message_size` ({message}), found {all}"
         );
@@ -256,21 +246,15 @@ fn check_in_flight_bytes(field: &Field<'_>, raw: &raw::RawBounds) {
 
 fn ledger(root: &Field<'_>, raw: &raw::RawLedger) -> Ledger {
     let section = root.key("counter_store");
-    let percent = section
-        .key("anonymous_reservations_percent")
-        .integer(raw.anonymous_reservations_percent, raw::ANONYMOUS_PERCENT);
-    let hold_max =
-        section.key("max_anonymous_hold").duration_in(raw.max_anonymous_hold, raw::ANONYMOUS_HOLD);
+    let percent =
+        section.key("anonymous_reservations_percent").integer(raw.anonymous_reservations_percent);
+    let hold_max = section.key("max_anonymous_hold").duration(raw.max_anonymous_hold);
     Ledger {
         anonymous: OriginBounds { percent: u8::try_from(percent).unwrap_or(100), hold_max },
-        keys_max: section.key("max_counters").integer(raw.max_counters, raw::LEDGER_KEYS),
-        bytes_max: section.key("max_size").size(raw.max_size, raw::LEDGER_BYTES),
-        durable_max: section
-            .key("max_durable_counters")
-            .integer(raw.max_durable_counters, raw::DURABLE_KEYS),
-        reservations_max: section
-            .key("max_reservations")
-            .integer(raw.max_reservations, raw::RESERVATIONS),
+        keys_max: section.key("max_counters").integer(raw.max_counters),
+        bytes_max: section.key("max_size").size(raw.max_size),
+        durable_max: section.key("max_durable_counters").integer(raw.max_durable_counters),
+        reservations_max: section.key("max_reservations").integer(raw.max_reservations),
     }
 }
 

@@ -6,10 +6,8 @@ use tollgate_auth::{Aliases, Renames};
 
 use super::Field;
 use crate::raw::RawConfig;
+use crate::raw::lengths::FORMER_NAMES_MAX;
 use crate::report::excerpt;
-
-/// Former names of one limit, tier or provider. Each of a limit's is a rule.
-const FORMER_NAMES_MAX: usize = 8;
 
 pub(super) fn validate(root: &Field<'_>, raw: &RawConfig) -> Renames {
     let mut all = Renames::default();

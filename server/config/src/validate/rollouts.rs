@@ -12,10 +12,8 @@ use super::actions::find_service;
 use super::authorization::check_name;
 use super::upstreams::Services;
 use crate::Rollout;
-use crate::raw::{
-    INTERVAL, REQUESTS_MIN, ROLLOUT_DEADLINE, ROLLOUTS_MAX, RawConfig, RawRollout, RawRoute,
-    STEPS_MAX,
-};
+use crate::raw::lengths::{ROLLOUTS_MAX, STEPS_MAX};
+use crate::raw::{RawConfig, RawRollout, RawRoute};
 use crate::report::excerpt;
 
 /// Rollouts, and which route takes part in which.
@@ -115,12 +113,12 @@ fn add_rollout_routes(
 }
 
 fn rollout_deadline(field: &Field<'_>, raw: &RawRollout) -> Option<Duration> {
-    let deadline = field.duration_in(raw.deadline?, ROLLOUT_DEADLINE);
-    if deadline <= raw.interval.0 {
+    let deadline = field.duration(raw.deadline?);
+    if deadline <= raw.interval.unchecked.0 {
         let message = format!(
             "`deadline` is not longer than `interval` ({}), so the rollout rolls back after a \
              single inconclusive interval",
-            raw.interval
+            raw.interval.unchecked
         );
         field.warn(message, "set `deadline` to several times `interval`");
     }
@@ -151,10 +149,10 @@ fn plan(field: &Field<'_>, raw: &RawRollout) -> Plan {
             steps.error_if_decoded("the last of a rollout's `steps` must be 100");
         }
     }
-    let requests = field.key("min_requests").integer(raw.min_requests, REQUESTS_MIN);
+    let requests = field.key("min_requests").integer(raw.min_requests);
     Plan {
         steps: weights,
-        interval: field.key("interval").duration_in(raw.interval, INTERVAL),
+        interval: field.key("interval").duration(raw.interval),
         requests_min: requests as u64,
         is_dry_run: raw.dry_run,
     }

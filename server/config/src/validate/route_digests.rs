@@ -50,7 +50,7 @@ pub(super) fn routes_version(
 fn unhashed_keys(route: &RawRoute) -> Value {
     let legs = route.compose.iter().flat_map(|compose| &compose.requests);
     let composed: Vec<_> = legs.map(|leg| &leg.service).collect();
-    let rejects = route.direct_response.as_ref().map(|reply| reply.status >= 400);
+    let rejects = route.direct_response.as_ref().map(|reply| reply.status.unchecked >= 400);
     let action = json!([composed, rejects, route.redirect.is_some()]);
     json!([action, route.priority, route.identity_headers, route.on_unavailable])
 }

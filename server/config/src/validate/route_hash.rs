@@ -84,9 +84,7 @@ fn canonical_json(route: &RawRoute, inherited_allow: &str) -> serde_json::Result
             let services = forward.split.iter().map(|version| version.service.as_str());
             configured.insert("split".to_owned(), services.collect());
         }
-        // Its other keys have their defaults.
-        let defaults: RawForward = serde_json::from_value(json!({"service": ""}))?;
-        Ok(without_defaults(configured, &serde_json::to_value(defaults)?))
+        Ok(without_defaults(configured, &serde_json::to_value(RawForward::default())?))
     });
     let configured = json!({
         "match": without_defaults(serde_json::to_value(matches)?, &serde_json::to_value(RawMatch::default())?),

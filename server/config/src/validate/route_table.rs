@@ -25,7 +25,8 @@ use super::route_warnings::proxy_networks;
 use super::upstreams::{Services, services};
 use super::{Field, Inputs};
 use crate::Rollout;
-use crate::raw::{ROUTES_MAX, RawClientIpSource, RawConfig, RawEdgeListener, RawMember};
+use crate::raw::lengths::ROUTES_MAX;
+use crate::raw::{RawClientIpSource, RawConfig, RawEdgeListener, RawMember};
 
 /// Timeouts for connecting to a cluster member and for its decision, on a fast network.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);

@@ -53,7 +53,7 @@ fn warn_about_missing_challenge(field: &Field<'_>, raw: &RawRoute) {
     }
     let message = "a 401 response needs a `WWW-Authenticate` header";
     let help = "add `response_headers: {set: {www-authenticate: Bearer}}`, or use status 403";
-    if raw.direct_response.as_ref().is_some_and(|reply| reply.status == 401) {
+    if raw.direct_response.as_ref().is_some_and(|reply| reply.status.unchecked == 401) {
         field.key("direct_response").key("status").warn(message, help);
     }
     if raw.response_status.iter().any(|(from, to)| *to == 401 && from != "401") {

@@ -7,7 +7,7 @@ use tollgate_core::route::HostPattern;
 use tollgate_edge::StickyCookie;
 
 use super::{Field, is_header_name};
-use crate::raw::{COOKIE_AGE_MAX, RawConfig, RawSameSite, RawStickyCookie};
+use crate::raw::{RawConfig, RawSameSite, RawStickyCookie};
 
 pub(super) fn validate(field: &Field<'_>, raw: &RawStickyCookie, default: &str) -> StickyCookie {
     let name = if raw.name.is_empty() { default } else { &raw.name };
@@ -25,7 +25,7 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawStickyCookie, default: &str) 
         Some(HostPattern::Exact(domain)) => drop(write!(attributes, "; Domain={domain}")),
         _ => field.key("domain").expected("a domain such as `example.com`", &raw.domain),
     }
-    let max_age = field.key("max_age").duration(raw.max_age, COOKIE_AGE_MAX);
+    let max_age = field.key("max_age").duration(raw.max_age);
     if !max_age.is_zero() {
         let _ = write!(attributes, "; Max-Age={}", max_age.as_secs().max(1));
     }

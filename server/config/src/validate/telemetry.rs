@@ -1,22 +1,14 @@
 //! Validates the `telemetry` section.
 
-use std::time::Duration;
-
 use tollgate_telemetry::statistics::TimeUnit;
 use tollgate_telemetry::statistics::statsd::Mogrifier;
 
 use super::listeners::{listener_address, refuse_overlap};
 use super::{Field, overlap};
 use crate::Listeners;
-use crate::quantity::HumanDuration;
-use crate::raw::{
-    FLUSH_INTERVAL, RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry,
-    RawTimeUnit, STATSD_PORT,
-};
+use crate::raw::lengths::STATSD_TAGS_MAX;
+use crate::raw::{RawRatelimitPrometheus, RawStatsd, RawStatsdProtocol, RawTelemetry, RawTimeUnit};
 use crate::telemetry::{Protocol, RatelimitPrometheus, Statsd, Telemetry};
-
-/// Tags, and rules; each is looked at in every flush.
-const TAGS_MAX: usize = 100;
 
 pub(super) fn validate(root: &Field<'_>, raw: &RawTelemetry, listeners: &Listeners) -> Telemetry {
     let section = root.key("telemetry");
@@ -36,21 +28,14 @@ fn statsd(section: &Field<'_>, raw: &RawStatsd) -> Option<Statsd> {
     if raw.host.is_empty() {
         section.key("host").error("`statsd.host` is empty: expected a host name or an IP address");
     }
-    let port = section.key("port").integer(raw.port, STATSD_PORT);
-    let HumanDuration(interval) = raw.flush_interval;
-    let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
-    let display = |millis| HumanDuration(Duration::from_millis(millis));
-    section.key("flush_interval").in_range(
-        millis,
-        FLUSH_INTERVAL.min..=FLUSH_INTERVAL.max,
-        display,
-    );
+    let port = section.key("port").integer(raw.port);
+    let interval = section.key("flush_interval").duration(raw.flush_interval);
     let is_empty = |(key, value): (&String, &String)| key.is_empty() || value.is_empty();
     if raw.tags.iter().any(is_empty) {
         section.key("tags").error("a StatsD tag must have a non-empty name and value");
     }
-    section.key("tags").check_len(raw.tags.len(), TAGS_MAX);
-    section.key("mogrifiers").check_len(raw.mogrifiers.len(), TAGS_MAX);
+    section.key("tags").check_len(raw.tags.len(), STATSD_TAGS_MAX);
+    section.key("mogrifiers").check_len(raw.mogrifiers.len(), STATSD_TAGS_MAX);
     let is_dogstatsd = raw.protocol == RawStatsdProtocol::Dogstatsd;
     if !raw.mogrifiers.is_empty() && !is_dogstatsd {
         section.key("mogrifiers").error("`mogrifiers` requires `protocol: dogstatsd`");
@@ -74,7 +59,7 @@ fn statsd(section: &Field<'_>, raw: &RawStatsd) -> Option<Statsd> {
 }
 
 fn mogrifiers(section: &Field<'_>, raw: &RawStatsd) -> Vec<Mogrifier> {
-    let all = section.items(&raw.mogrifiers).take(TAGS_MAX).filter_map(|(field, one)| {
+    let all = section.items(&raw.mogrifiers).take(STATSD_TAGS_MAX).filter_map(|(field, one)| {
         field.check(Mogrifier::new(&one.pattern, &one.name, one.tags.clone().into_iter().collect()))
     });
     all.collect()

@@ -12,10 +12,8 @@ use super::actions::{direct_response, find_service};
 use super::rollouts::Rollouts;
 use super::upstreams::Services;
 use super::{Field, is_header_name, sticky_cookie};
-use crate::raw::{
-    FAILURES, MIRROR_BYTES, MIRROR_REQUESTS, OPEN_MAX, REQUESTS_MIN, RawBreaker, RawFallback,
-    RawForward, RawMirror, RawOutliers, VERSIONS_MAX, WEIGHTS, WINDOW,
-};
+use crate::raw::lengths::VERSIONS_MAX;
+use crate::raw::{RawBreaker, RawFallback, RawForward, RawMirror, RawOutliers};
 use crate::report::excerpt;
 
 /// Hash salt for splits. It is the same for all routes, so a client gets the same version on each.
@@ -30,13 +28,13 @@ pub(super) fn breaker_config(
     raw: &RawBreaker,
     lease: Duration,
 ) -> BreakerConfig {
-    let failures = field.key("consecutive_failures").integer(raw.consecutive_failures, FAILURES);
+    let failures = field.key("consecutive_failures").integer(raw.consecutive_failures);
     let percent = field.key("error_percent").percent(raw.error_percent);
-    let requests = field.key("min_requests").integer(raw.min_requests, REQUESTS_MIN);
-    let window = field.key("window").duration_in(raw.window, WINDOW);
-    let open = field.key("open_time").duration_in(raw.open_time, OPEN_MAX);
-    let open_max = field.key("max_open_time").duration_in(raw.max_open_time, OPEN_MAX);
-    if raw.consecutive_failures == 0 && percent == 0.0 {
+    let requests = field.key("min_requests").integer(raw.min_requests);
+    let window = field.key("window").duration(raw.window);
+    let open = field.key("open_time").duration(raw.open_time);
+    let open_max = field.key("max_open_time").duration(raw.max_open_time);
+    if failures == 0 && percent == 0.0 {
         field.reject_if_decoded(
             "the circuit breaker can never open",
             "set `consecutive_failures` or `error_percent` above 0",
@@ -45,7 +43,7 @@ pub(super) fn breaker_config(
     if open > open_max {
         let message = format!(
             "`open_time` must be at most `max_open_time` ({}), found {}",
-            raw.max_open_time, raw.open_time
+            raw.max_open_time.unchecked, raw.open_time.unchecked
         );
         let help = "set a lower `open_time`, which has a default, or raise `max_open_time`";
         field.key("open_time").reject(message, help);
@@ -78,9 +76,9 @@ pub(super) fn route_breaker(field: &Field<'_>, raw: &RawBreaker) -> BreakerConfi
 }
 
 pub(super) fn outlier_detection(field: &Field<'_>, raw: &RawOutliers) -> OutlierDetection {
-    let requests = field.key("min_requests").integer(raw.min_requests, REQUESTS_MIN);
+    let requests = field.key("min_requests").integer(raw.min_requests);
     OutlierDetection {
-        interval: field.key("interval").duration_in(raw.interval, WINDOW),
+        interval: field.key("interval").duration(raw.interval),
         requests_min: requests as u64,
         ejected_percent_max: field.key("max_ejection_percent").percent(raw.max_ejection_percent),
     }
@@ -121,9 +119,8 @@ pub(super) fn route_mirror(
     services: &Services,
 ) -> Option<Mirror> {
     let share = field.key("percent").percent(raw.percent) / 100.0;
-    let body_bytes_max =
-        field.key("max_body_size").buffer_size(raw.max_body_size, MIRROR_BYTES) as u64;
-    let requests = field.key("max_requests").integer(raw.max_requests, MIRROR_REQUESTS);
+    let body_bytes_max = field.key("max_body_size").buffer_size(raw.max_body_size.into()) as u64;
+    let requests = field.key("max_requests").integer(raw.max_requests);
     if raw.service.is_empty() {
         field.reject_if_decoded("`mirror` requires `service`", "name an entry of `upstreams`");
         return None;
@@ -172,7 +169,7 @@ pub(super) fn versions(
     }
     let mut division: Vec<(Arc<Service>, u32)> = Vec::new();
     for (field, version) in section.items(&raw.split) {
-        let weight = field.key("weight").integer(version.weight, WEIGHTS);
+        let weight = field.key("weight").integer(version.weight);
         let service = find_service(&field.key("service"), &version.service, services);
         let Some(service) = service else { continue };
         if division.iter().any(|(other, _)| other.name == service.name) {
@@ -182,7 +179,7 @@ pub(super) fn versions(
         }
         division.push((service, u32::try_from(weight).unwrap_or(u32::MAX)));
     }
-    if raw.split.iter().all(|version| version.weight == 0) {
+    if raw.split.iter().all(|version| version.weight.unchecked == 0) {
         section.error_if_decoded("at least one `weight` in `split` must be greater than 0");
     }
     let (service, _) = division.first()?;

@@ -16,9 +16,7 @@ use tollgate_json::{Edits, Pointer};
 use super::Field;
 use super::actions::status;
 use super::authorization::check_claim_path;
-use crate::raw::{
-    RawBodyEdits, RawErrorFormat, RawNonJson, RawQueryEdits, RawRoute, STATUSES, TRANSFORM_BYTES,
-};
+use crate::raw::{RawBodyEdits, RawErrorFormat, RawNonJson, RawQueryEdits, RawRoute, Status};
 use crate::report::excerpt;
 
 /// Adds the route's query, body and status transforms to `forward`.
@@ -123,8 +121,7 @@ pub(super) fn body_edits(
         set,
         wrap: single_pointer(&field.key("wrap"), &raw.wrap),
     };
-    let bytes_max =
-        field.key("max_body_size").buffer_size(raw.max_body_size, TRANSFORM_BYTES) as u64;
+    let bytes_max = field.key("max_body_size").buffer_size(raw.max_body_size.into()) as u64;
     let passes_non_json = raw.on_non_json == RawNonJson::Pass;
     BodyEdits { edits, bytes_max, passes_non_json, checks_shape: false }
 }
@@ -199,7 +196,7 @@ pub(super) fn status_map(field: &Field<'_>, raw: &BTreeMap<String, u64>) -> Stat
             at.expected("a status code or class, such as `404` or `5xx`", from);
             continue;
         };
-        at.integer(*to, STATUSES);
+        at.integer(Status { unchecked: *to });
         all.push((from, status(*to)));
     }
     all.into_iter().collect()

@@ -4,9 +4,8 @@ use tollgate_edge::{Forward, Protocol};
 
 use super::Field;
 use crate::is_header_name;
+use crate::raw::lengths::UPGRADES_MAX;
 use crate::report::excerpt;
-
-const UPGRADES_MAX: usize = 16;
 
 /// The protocols in which a client would send further HTTP requests.
 const HTTP_CARRIERS: [&str; 4] = ["h2c", "h2", "http", "tls"];

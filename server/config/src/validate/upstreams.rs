@@ -17,19 +17,15 @@ use super::endpoints::Endpoints;
 use super::traffic::{breaker_config, outlier_detection, status_set};
 use super::{Field, Inputs, is_header_name, sticky_cookie};
 use crate::Component;
-use crate::quantity::{HumanDuration, Timeout};
+use crate::quantity::Timeout;
+use crate::raw::lengths::{HEALTH_HEADERS_MAX, HEALTH_STATUSES_MAX, UPSTREAMS_MAX};
 use crate::raw::{
-    CONNECTION_AGE_MAX, IDLE_MAX, REQUESTS_MAX, RETRIES, RawBalance, RawHealthCheck,
-    RawHealthCheckKind, RawProtocol, RawUpstream, RawUpstreamTls, TIMEOUT_MAX, UPSTREAMS_MAX,
+    Ranged, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol, RawUpstream,
+    RawUpstreamTls,
 };
 
 /// How long past the response timeout a probe's result is awaited.
 const PROBE_GRACE: Duration = Duration::from_secs(1);
-
-/// Headers of a health check, which needs few besides a credential.
-const HEALTH_HEADERS_MAX: usize = 16;
-
-const SLOW_START_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// The entry of `retry_on` that allows retries of every method, as in nginx.
 const NON_IDEMPOTENT: &str = "non_idempotent";
@@ -75,7 +71,7 @@ fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut 
         let default = format!("tollgate_endpoint_{name}");
         sticky_cookie::validate(&field.key("sticky_cookie"), cookie, &default)
     });
-    let slow_start = field.key("slow_start").duration(raw.slow_start, SLOW_START_MAX);
+    let slow_start = field.key("slow_start").duration(raw.slow_start);
     service.slow_start = (!slow_start.is_zero()).then_some(slow_start);
     service.retry_on = raw.retry_on.as_ref().map(|all| retry_on(&field.key("retry_on"), all, raw));
     let is_http1 = raw.protocol == RawProtocol::Http1 && !field.key("protocol").is_reported();
@@ -83,17 +79,18 @@ fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut 
         .health_check
         .as_ref()
         .and_then(|health| health_check(&field.key("health_check"), health, is_http1, inputs));
-    service.connect_timeout = upstream_timeout(&field.key("connect_timeout"), raw.connect_timeout);
-    service.response_timeout = upstream_timeout(&field.key("timeout"), raw.timeout);
-    let try_max = field.key("per_try_timeout").duration(raw.per_try_timeout, TIMEOUT_MAX);
+    service.connect_timeout = field.key("connect_timeout").duration(raw.connect_timeout);
+    service.response_timeout = field.key("timeout").duration(raw.timeout);
+    let try_max = field.key("per_try_timeout").duration(raw.per_try_timeout);
     service.attempt_timeout = (!try_max.is_zero()).then_some(try_max);
-    service.idle_max = field.key("idle_timeout").duration(raw.idle_timeout, IDLE_MAX);
-    if let Timeout::After(age) = raw.max_connection_age {
-        let age = field.key("max_connection_age").duration(age, CONNECTION_AGE_MAX);
+    service.idle_max = field.key("idle_timeout").duration(raw.idle_timeout);
+    let max_age = Ranged::from(raw.max_connection_age);
+    if let Timeout::After(age) = max_age.value {
+        let age = field.key("max_connection_age").duration(max_age.with(age));
         service.connection_age_max = (!age.is_zero()).then_some(age);
     }
     service.forwards_interim = raw.interim_responses;
-    let retries = field.key("retries").integer(raw.retries, RETRIES);
+    let retries = field.key("retries").integer(raw.retries);
     service.retries_max = u32::try_from(retries).unwrap_or(u32::MAX);
     if let Some(breaker) = &raw.circuit_breaker {
         // Longer than the endpoint's timeout, or a hanging probe would be counted before it
@@ -104,7 +101,7 @@ fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut 
     let outliers = raw.outlier_detection.as_ref();
     service.outliers =
         outliers.map(|outliers| outlier_detection(&field.key("outlier_detection"), outliers));
-    let max = field.key("max_requests").integer(raw.max_requests, REQUESTS_MAX);
+    let max = field.key("max_requests").integer(raw.max_requests);
     service.requests_max = u32::try_from(max).ok().filter(|max| *max > 0);
     service
 }
@@ -114,7 +111,7 @@ fn retry_on(field: &Field<'_>, conditions: &[String], raw: &RawUpstream) -> Retr
     if conditions == [NON_IDEMPOTENT] {
         statuses = status_set(field, &["502", "503", "504"].map(str::to_owned), None);
     }
-    if raw.retries == 0 {
+    if raw.retries.unchecked == 0 {
         field.warn("`retry_on` has no effect with `retries: 0`", "raise `retries`");
     } else if statuses.has_grpc_codes() && raw.protocol == RawProtocol::Http1 {
         field.warn("gRPC codes in `retry_on` apply only to gRPC-Web here", "set `protocol: http2`");
@@ -139,8 +136,6 @@ fn balance(field: &Field<'_>, raw: &RawUpstream) -> Balance {
 }
 
 fn expected_statuses(field: &Field<'_>, raw: &RawHealthCheck) -> Box<[StatusMatch]> {
-    /// More than there are registered final statuses.
-    const STATUSES_MAX: usize = 64;
     let listed = &raw.expected_statuses;
     let is_default = *listed == RawHealthCheck::default().expected_statuses;
     if raw.r#type != RawHealthCheckKind::Http && !is_default {
@@ -150,7 +145,7 @@ fn expected_statuses(field: &Field<'_>, raw: &RawHealthCheck) -> Box<[StatusMatc
         let help = "list at least one status, such as `[200]`";
         field.reject_if_decoded("`expected_statuses` is empty, so every check would fail", help);
     }
-    field.check_len(listed.len(), STATUSES_MAX);
+    field.check_len(listed.len(), HEALTH_STATUSES_MAX);
     let form = "a status from 200 to 599, or a class such as `2xx`";
     field.parse_items(listed, form, StatusMatch::parse).into()
 }
@@ -199,8 +194,8 @@ fn health_check(
             RawHealthCheckKind::Tcp => HealthCheckKind::Tcp,
             RawHealthCheckKind::Grpc => HealthCheckKind::Grpc,
         },
-        interval: upstream_timeout(&field.key("interval"), raw.interval),
-        timeout: upstream_timeout(&field.key("timeout"), raw.timeout),
+        interval: field.key("interval").duration(raw.interval),
+        timeout: field.key("timeout").duration(raw.timeout),
     };
     is_complete.then_some(check)
 }
@@ -238,9 +233,4 @@ pub(super) fn upstream_tls(
         }
     };
     Some(UpstreamTls { config: Arc::new(config), name, fingerprint })
-}
-
-/// A timeout, which must not be zero.
-pub(super) fn upstream_timeout(field: &Field<'_>, length: HumanDuration) -> Duration {
-    field.duration_in(length, Duration::from_millis(1)..=TIMEOUT_MAX)
 }

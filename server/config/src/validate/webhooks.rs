@@ -13,11 +13,9 @@ use super::authorization::check_name;
 use super::secret::check_reference;
 use super::{Field, Inputs};
 use crate::Component;
-use crate::raw::{RawConfig, RawWebhook, TIMEOUT};
+use crate::raw::lengths::WEBHOOKS_MAX;
+use crate::raw::{RawConfig, RawWebhook};
 use crate::webhook::Webhook;
-
-/// Each has its own connections, and remembers which waiting events it has received.
-const WEBHOOKS_MAX: usize = 16;
 
 /// The length of a key, as the Standard Webhooks specification has it.
 const SECRET_BYTES: RangeInclusive<usize> = 24..=64;
@@ -46,7 +44,7 @@ fn webhook(
     }
     let reach =
         FetchPolicy { insecure_http: raw.insecure_http, private_networks: raw.private_networks };
-    let timeout = field.key("timeout").duration_in(raw.timeout, TIMEOUT);
+    let timeout = field.key("timeout").duration(raw.timeout);
     let url = inputs.expand_setting(&field.key("url"), &raw.url, Component::Node);
     let url = url.and_then(|url| check_url(&field.key("url"), &url, reach));
     let mut secrets = vec![secret(&field.key("secret"), &raw.secret, inputs)];

@@ -12,7 +12,7 @@ use super::Field;
 use crate::IssueSettings;
 use crate::authorization::InvalidKeyLimit;
 use crate::quantity::{HumanDuration, Rate};
-use crate::raw::{RawAuthorization, RawRevokedKey, STALENESS_MAX, WRONG_KEYS_WINDOW};
+use crate::raw::{RawAuthorization, RawRevokedKey, WRONG_KEYS_WINDOW};
 use crate::report::excerpt;
 use crate::validate::secret::resolve_secret;
 
@@ -24,7 +24,7 @@ pub(super) fn validate(
     base_dir: &Path,
 ) -> (IssueSettings, ApiKeySettings) {
     let section = root.key("authorization");
-    let max = section.key("max_staleness").duration(raw.max_staleness, STALENESS_MAX);
+    let max = section.key("max_staleness").duration(raw.max_staleness);
     let section = section.key("api_keys");
     let raw = &raw.api_keys;
     if !is_prefix(&raw.prefix) {

@@ -4,7 +4,8 @@ use tollgate_auth::{CertificateSettings, CertificateSource, Certificates, NamePa
 
 use super::Field;
 use crate::authorization::ProviderSettings;
-use crate::raw::{LIST_LEN, RawCertificate, RawCertificateSource, RawNamePart};
+use crate::raw::lengths::PROVIDER_LIST_MAX;
+use crate::raw::{RawCertificate, RawCertificateSource, RawNamePart};
 use crate::report::excerpt;
 
 pub(super) fn validate(
@@ -12,8 +13,7 @@ pub(super) fn validate(
     name: &str,
     raw: &RawCertificate,
 ) -> Option<ProviderSettings> {
-    let max = usize::try_from(LIST_LEN.max).unwrap_or(usize::MAX);
-    field.key("trust").check_len(raw.trust.len(), max);
+    field.key("trust").check_len(raw.trust.len(), PROVIDER_LIST_MAX);
     let form = "an IP address, a CIDR range or a certificate name";
     let proxies = field.key("proxies").parse_items(&raw.proxies, form, TrustedProxy::parse);
     let is_in_header =

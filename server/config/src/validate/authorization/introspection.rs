@@ -10,14 +10,12 @@ use tollgate_auth::jwks::FetchPolicy;
 use tollgate_auth::jwt;
 use tollgate_listen::tls::ClientTls;
 
-use super::jwt::{LIST_LEN_MAX, claim_mapping, claim_paths, credential_sources, token_names};
+use super::jwt::{claim_mapping, claim_paths, credential_sources, token_names};
 use super::{Field, Inputs};
 use crate::Component;
 use crate::authorization::{Introspection, Provider, ProviderSettings};
-use crate::raw::{
-    INTROSPECTION_CACHE_MAX, INTROSPECTION_CALLS, LEEWAY_MAX, RawClientAuthMethod,
-    RawIntrospection, RawTokenBinding, TIMEOUT,
-};
+use crate::raw::lengths::PROVIDER_LIST_MAX;
+use crate::raw::{RawClientAuthMethod, RawIntrospection, RawTokenBinding};
 use crate::validate::secret::check_reference;
 
 pub(super) fn validate(
@@ -26,7 +24,7 @@ pub(super) fn validate(
     raw: &RawIntrospection,
     inputs: &mut Inputs,
 ) -> Option<ProviderSettings> {
-    let calls_max = field.key("max_requests").integer(raw.max_requests, INTROSPECTION_CALLS);
+    let calls_max = field.key("max_requests").integer(raw.max_requests);
     let rate = raw.invalid_token_rate;
     let hits = u32::try_from(rate.hits).unwrap_or(u32::MAX);
     if hits == 0 || rate.per > Duration::from_secs(60) {
@@ -34,13 +32,13 @@ pub(super) fn validate(
         field.key("invalid_token_rate").reject(message, "write a rate such as `50/s`");
     }
     let prefixes = field.key("prefixes");
-    prefixes.check_len(raw.prefixes.len(), LIST_LEN_MAX);
+    prefixes.check_len(raw.prefixes.len(), PROVIDER_LIST_MAX);
     let non_empty = |text: &str| (!text.is_empty()).then(|| text.into());
     let settings = Settings {
         claims: claims(field, name, raw),
         prefixes: prefixes.parse_items(&raw.prefixes, "the start of a token", non_empty),
-        cache: field.key("cache").duration(raw.cache, INTROSPECTION_CACHE_MAX),
-        timeout: field.key("timeout").duration_in(raw.timeout, TIMEOUT),
+        cache: field.key("cache").duration(raw.cache),
+        timeout: field.key("timeout").duration(raw.timeout),
         calls_max,
         inactive_interval: rate.per / hits.max(1),
     };
@@ -103,11 +101,11 @@ fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Setting
     jwt::Settings {
         name: name.into(),
         issuer: raw.issuer.as_str().into(),
-        audiences: token_names(&field.key("audiences"), &raw.audiences, LIST_LEN_MAX),
-        clients: token_names(&field.key("clients"), &raw.clients, LIST_LEN_MAX),
+        audiences: token_names(&field.key("audiences"), &raw.audiences, PROVIDER_LIST_MAX),
+        clients: token_names(&field.key("clients"), &raw.clients, PROVIDER_LIST_MAX),
         required: required_claims(field, raw),
         is_type_required: raw.require_type.unwrap_or(raw.audiences.is_empty()),
-        leeway: field.key("leeway").duration(raw.leeway, LEEWAY_MAX),
+        leeway: field.key("leeway").duration(raw.leeway),
         max_lifetime: None,
         is_binding_checked: raw.token_binding == RawTokenBinding::Verify,
         mapping: claim_mapping(&field.key("claims"), &raw.claims),

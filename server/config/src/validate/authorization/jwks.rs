@@ -12,7 +12,7 @@ use tollgate_runtime::files::open_regular;
 
 use super::{Field, Inputs};
 use crate::authorization::{KeySource, RemoteJwks};
-use crate::raw::{REFRESH, RawKeys, STALE_MAX, TIMEOUT};
+use crate::raw::RawKeys;
 use crate::validate::secret::resolve_secret;
 
 /// Bytes of a file or text with keys.
@@ -86,9 +86,9 @@ fn remote_keys(
 ) -> Option<KeySource> {
     let reach =
         FetchPolicy { insecure_http: raw.insecure_http, private_networks: raw.private_networks };
-    let refresh = field.key("refresh_interval").duration_in(raw.refresh_interval, REFRESH);
-    let timeout = field.key("timeout").duration_in(raw.timeout, TIMEOUT);
-    let stale = field.key("max_staleness").duration(raw.max_staleness, STALE_MAX);
+    let refresh = field.key("refresh_interval").duration(raw.refresh_interval);
+    let timeout = field.key("timeout").duration(raw.timeout);
+    let stale = field.key("max_staleness").duration(raw.max_staleness);
     let permitted = source?.and_then(|source| reach.permits(source.first_url()).map(|()| source));
     let source = match permitted {
         Ok(source) => source,

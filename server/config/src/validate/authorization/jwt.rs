@@ -10,20 +10,10 @@ use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_str
 use super::jwks::{KeyOwner, key_source};
 use super::{Field, Inputs, RESERVED_NAMES, certificate, check_name, introspection};
 use crate::authorization::{KeySource, Provider, ProviderSettings};
-use crate::raw::{
-    self, LEEWAY_MAX, LIFETIME_MAX, PROVIDERS_MAX, RawCredentialSource, RawJwt, RawTokenBinding,
-};
+use crate::raw::lengths::{ID_PREFIX_BYTES_MAX, PROVIDER_LIST_MAX, PROVIDERS_MAX, TENANTS_MAX};
+use crate::raw::{self, RawCredentialSource, RawJwt, RawTokenBinding};
 use crate::report::excerpt;
 use crate::validate::is_header_name;
-
-/// Maximum names, algorithms, sources or claims in one list.
-pub(super) const LIST_LEN_MAX: usize = 64;
-
-/// Bytes of a prefix of user or client IDs.
-const PREFIX_BYTES_MAX: usize = 64;
-
-/// Tenants of one issuer: all are compared with a token's.
-const TENANTS_MAX: usize = 1_000;
 
 /// Claims that a token must have unless the file says others.
 const REQUIRED_CLAIMS: [&str; 4] = ["exp", "iss", "aud", "sub"];
@@ -91,21 +81,21 @@ fn jwt_provider(
     inputs: &mut Inputs,
 ) -> Option<ProviderSettings> {
     for (key, list) in [("audiences", &raw.audiences), ("types", &raw.types)] {
-        field.key(key).check_len(list.len(), LIST_LEN_MAX);
+        field.key(key).check_len(list.len(), PROVIDER_LIST_MAX);
     }
     let issuer = match &raw.issuer {
         Some(text) => issuer(&field.key("issuer"), text),
         None => unnamed_issuer(field, &raw.keys),
     };
-    let clients = token_names(&field.key("clients"), &raw.clients, LIST_LEN_MAX);
+    let clients = token_names(&field.key("clients"), &raw.clients, PROVIDER_LIST_MAX);
     let tenants = token_names(&field.key("tenants"), &raw.tenants, TENANTS_MAX);
     let required = required_claims(field, raw);
     check_claim_path(&field.key("tenant_claim"), &raw.tenant_claim);
     let mapping = claim_mapping(&field.key("claims"), &raw.claims);
     let algorithms = algorithms(&field.key("algorithms"), &raw.algorithms);
     let sources = credential_sources(&field.key("from"), &raw.from);
-    let leeway = field.key("leeway").duration(raw.leeway, LEEWAY_MAX);
-    let lifetime = field.key("max_lifetime").duration(raw.max_lifetime, LIFETIME_MAX);
+    let leeway = field.key("leeway").duration(raw.leeway);
+    let lifetime = field.key("max_lifetime").duration(raw.max_lifetime);
     let owner = KeyOwner { provider: name, issuer: issuer.as_ref() };
     let keys = key_source(&field.key("keys"), &raw.keys, owner, inputs);
     refuse_shared_secrets(&field.key("algorithms"), &algorithms, raw, keys.as_ref());
@@ -145,7 +135,7 @@ pub(super) fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimM
 }
 
 fn prefix(field: &Field<'_>, text: &str) -> Box<str> {
-    if text.len() > PREFIX_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+    if text.len() > ID_PREFIX_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
         field.expected("at most 64 printable ASCII characters, such as `corp:`", text);
     }
     text.into()
@@ -250,7 +240,7 @@ fn algorithms(field: &Field<'_>, raw: &[String]) -> Vec<Algorithm> {
         field.error_if_decoded("`algorithms` must list at least one algorithm, such as `RS256`");
     }
     let mut algorithms = Vec::new();
-    for (index, name) in raw.iter().enumerate().take(LIST_LEN_MAX) {
+    for (index, name) in raw.iter().enumerate().take(PROVIDER_LIST_MAX) {
         match Algorithm::from_name(name) {
             Some(algorithm) => algorithms.push(algorithm),
             None => {
@@ -345,5 +335,5 @@ fn is_guid(text: &str) -> bool {
 /// Whether this is a cookie or parameter name that needs no escaping.
 fn is_token(name: &str) -> bool {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    (1..=LIST_LEN_MAX).contains(&name.len()) && name.bytes().all(is_valid)
+    (1..=PROVIDER_LIST_MAX).contains(&name.len()) && name.bytes().all(is_valid)
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use http::HeaderName;
 use tollgate_auth::{Cost, HoldSettings, ResponseCost, ResultType, RouteLimit, UsageSource};
 use tollgate_core::descriptor::HITS_MAX;
-use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
 use tollgate_core::response::{ResponseSelection, UsageFormat};
 use tollgate_json::Pointer;
 
 use super::Field;
 use super::expressions::Expressions;
 use crate::raw::{
-    RawConfig, RawCost, RawLimit, RawLimitUse, RawMode, RawOnUnavailable, RawReserve, RawRoute,
+    Ranged, RawConfig, RawCost, RawLimit, RawLimitUse, RawMode, RawOnUnavailable, RawReserve,
+    RawRoute,
 };
 use crate::report::excerpt;
 
@@ -79,7 +79,7 @@ pub(super) fn validate_route(
     let (section, key) = (field.key("limits"), field.key("hold_for"));
     let is_held = limits.iter().any(|limit| limit.hold.is_some());
     if let Some(written) = route.hold_for {
-        let hold_for = key.duration_in(written, HOLD_MIN..=HOLD_MAX);
+        let hold_for = key.duration(written);
         for hold in limits.iter_mut().filter_map(|limit| limit.hold.as_mut()) {
             Arc::make_mut(hold).hold_for = hold_for;
         }
@@ -89,7 +89,7 @@ pub(super) fn validate_route(
             key.warn(message, "remove `hold_for`");
         }
     }
-    if is_held && raw.counter_store.max_reservations == 0 {
+    if is_held && raw.counter_store.max_reservations.unchecked == 0 {
         let message =
             "the route holds slots or estimates, but `counter_store.max_reservations` is 0";
         section.reject(message, "allow one reservation for each request in flight");
@@ -135,7 +135,9 @@ fn hits(
 ) -> Cost {
     match raw {
         None | Some(RawCost::Hits(1)) => Cost::One,
-        Some(RawCost::Hits(hits)) => Cost::Fixed(field.in_range(*hits, 0..=HITS_MAX, |hits| hits)),
+        Some(RawCost::Hits(hits)) => {
+            Cost::Fixed(field.in_range(Ranged { value: *hits, min: 0, max: HITS_MAX }))
+        }
         Some(RawCost::Expression(text)) if let Ok(number) = text.parse() => {
             hits(field, Some(&RawCost::Hits(number)), result, expressions)
         }
@@ -176,7 +178,7 @@ fn reserve(
                 let help = "set `usage` to a format such as `openai_chat`, or write a number";
                 field.reject("`from_request` requires the `usage` of a language model", help);
             }
-            Cost::Fixed(field.key("default").in_range(estimate.default, 0..=HITS_MAX, |hits| hits))
+            Cost::Fixed(field.key("default").in_range(estimate.default.into()))
         }
         None => Cost::One,
     }

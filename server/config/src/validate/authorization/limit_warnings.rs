@@ -171,7 +171,8 @@ fn warn_of_holds(field: &Field<'_>, raw: &RawConfig, limit: &RouteLimit) {
     else {
         return;
     };
-    let (name, size, room) = (&limit.name, quota.ceiling(), raw.counter_store.max_reservations);
+    let (name, size, room) =
+        (&limit.name, quota.ceiling(), raw.counter_store.max_reservations.unchecked);
     match (limit.response_cost(), &limit.cost) {
         (None, Cost::One) if (1..size).contains(&room) => field.warn(
             format!(

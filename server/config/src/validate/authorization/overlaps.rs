@@ -68,7 +68,7 @@ pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
         .chain(headers.set.iter().map(|header| json!(["set", header])))
         .chain(route.identity_headers.iter().map(|header| json!(["identity", header])));
     EdgeGuards {
-        rejects: route.direct_response.as_ref().is_some_and(|reply| reply.status >= 400),
+        rejects: route.direct_response.as_ref().is_some_and(|reply| reply.status.unchecked >= 400),
         edits: edits
             .map(|edit| BuildHasherDefault::<DefaultHasher>::new().hash_one(edit))
             .collect(),

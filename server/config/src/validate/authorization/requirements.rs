@@ -9,6 +9,7 @@ use super::introspection::refuse_shared_tokens;
 use super::{Field, RESERVED_NAMES, check_name};
 use crate::authorization::Provider;
 use crate::raw::RawRequirement;
+use crate::raw::lengths::REQUIREMENTS_MAX;
 use crate::report::excerpt;
 
 /// Maximum nesting depth of requirements.
@@ -20,9 +21,6 @@ const PROVIDERS_MAX: usize = 16;
 /// Maximum names that a requirement expands to, counting repeats: a few lines can expand to
 /// millions.
 const NAMES_MAX: usize = 64;
-
-/// Requirements of a file.
-const REQUIREMENTS_MAX: usize = 1_000;
 
 /// The providers and requirements that a route can require, by name.
 pub(super) type Requirements = BTreeMap<String, Requirement>;

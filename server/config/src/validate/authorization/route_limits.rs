@@ -14,12 +14,10 @@ use super::limit_sources::{SourceError, SourceParser};
 use super::{Field, limit_costs, limit_response, limit_tiers, limit_warnings};
 use crate::authorization::Provider;
 use crate::named_limits;
-use crate::raw::{ALLOW_FROM_MAX, RawConfig, RawLimit, RawLimitUse, RawRoute};
+use crate::raw::lengths::{ALLOW_FROM_MAX, ROUTE_LIMITS_MAX};
+use crate::raw::{RawConfig, RawLimit, RawLimitUse, RawRoute};
 use crate::report::excerpt;
 use crate::validate::listeners::networks;
-
-/// Limits of one route: each is a bucket that every request charges.
-const LIMITS_MAX: usize = 16;
 
 /// A key of a limit's `by`, and its source.
 type Key = (Arc<str>, LimitAttribute);
@@ -232,7 +230,7 @@ impl<'a> NamedLimits<'a> {
         inspect: impl Fn(&Field<'_>, &RouteLimit),
     ) -> Vec<RouteLimit> {
         let mut all: Vec<RouteLimit> = Vec::new();
-        if !section.check_len(uses.len(), LIMITS_MAX) {
+        if !section.check_len(uses.len(), ROUTE_LIMITS_MAX) {
             return all;
         }
         for (field, entry) in section.items(uses) {
