@@ -108,7 +108,7 @@ impl DenialFormats {
         let matches = route.paths.iter().find(|it| it.path.matches(path.matched()));
         let request_id = headers
             .header_value(REQUEST_ID.as_str())
-            .and_then(|id| HeaderValue::from_str(&id).ok());
+            .and_then(|id| HeaderValue::from_bytes(id.as_bytes()).ok());
         let is_secure = match denied.scheme {
             "" => headers.header_value("x-forwarded-proto").is_some_and(|it| it == "https"),
             scheme => scheme == "https",

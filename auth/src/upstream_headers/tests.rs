@@ -231,7 +231,7 @@ proptest! {
     #[test]
     fn sanitized_value_round_trips(text in any::<String>()) {
         let value = sanitize(&text);
-        let header = HeaderValue::from_str(&value).unwrap();
+        let header = HeaderValue::from_bytes(value.as_bytes()).unwrap();
         prop_assert!(header.as_bytes().iter().all(|byte| (0x20..0x7f).contains(byte)));
         prop_assert_eq!(value.trim_matches(' '), &*value);
         prop_assert_eq!(percent_decode_str(&value).decode_utf8().unwrap(), &*text);

@@ -60,7 +60,9 @@ pub(super) fn retry(decision: &Decision) -> Retry {
 }
 
 fn append(headers: &mut HeaderMap, name: &str, value: String) {
-    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+    if let (Ok(name), Ok(value)) =
+        (HeaderName::try_from(name), HeaderValue::try_from(value.into_bytes()))
+    {
         headers.append(name, value);
     }
 }

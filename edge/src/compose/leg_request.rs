@@ -30,7 +30,8 @@ impl Leg {
     /// might return everybody's data.
     fn check_references(&self, vars: &TemplateVars<'_>) -> Result<(), RenderError> {
         let is_leg = |piece: &&Piece| matches!(piece, Piece::Leg { .. });
-        let is_header = |text: &str| !text.is_empty() && HeaderValue::from_str(text).is_ok();
+        let is_header =
+            |text: &str| !text.is_empty() && HeaderValue::from_bytes(text.as_bytes()).is_ok();
         let mut in_headers = self.request_headers.pieces().filter(is_leg);
         let missing = in_headers.find(|piece| !piece.value(vars).is_some_and(|it| is_header(&it)));
         let mut in_body = self.request.iter().flat_map(|edits| &edits.edits.set);

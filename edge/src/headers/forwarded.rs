@@ -201,8 +201,10 @@ pub(crate) fn set_headers(headers: &mut HeaderMap, info: &ForwardedInfo, ctx: &R
         before => value([before.as_bytes(), b", ", peer.as_bytes()].concat()),
     };
     headers.insert(FOR, all);
-    let proto = element.and_then(|element| HeaderValue::try_from(element.proto.as_ref()?).ok());
-    let host = element.and_then(|element| HeaderValue::try_from(element.host.as_ref()?).ok());
+    let proto =
+        element.and_then(|element| HeaderValue::try_from(element.proto.as_ref()?.as_bytes()).ok());
+    let host =
+        element.and_then(|element| HeaderValue::try_from(element.host.as_ref()?.as_bytes()).ok());
     let proto = headers.entry(PROTO).or_insert_with(|| proto.unwrap_or_else(|| scheme.clone()));
     // The port of this connection is that of another scheme, if a proxy came by `https`.
     let port = if proto == "https" && scheme != "https" { &HTTPS_PORT } else { port };

@@ -55,7 +55,7 @@ impl HeaderTemplate {
         pattern: &PathPattern,
         legs: &[Arc<str>],
     ) -> Result<Self, TemplateError> {
-        HeaderValue::from_str(text).map_err(|_| TemplateError::Text)?;
+        HeaderValue::from_bytes(text.as_bytes()).map_err(|_| TemplateError::Text)?;
         let template = TextTemplate::parse(text, pattern, Scope::Header(legs))?;
         let fixed = template.fixed().map(value);
         Ok(Self(fixed.map_or(Form::Dynamic(template), Form::Fixed)))

@@ -54,7 +54,10 @@ impl Decide for AllowAll {
         EdgeVerdict::Allowed(Allowed {
             reserved: Arc::new(NameSet::new(["x-secret"])),
             remove: vec!["x-hidden".parse().unwrap()],
-            set: vec![("x-user-id".parse().unwrap(), HeaderValue::from_str(&client).unwrap())],
+            set: vec![(
+                "x-user-id".parse().unwrap(),
+                HeaderValue::from_bytes(client.as_bytes()).unwrap(),
+            )],
             stripped_parameters: vec!["api_key".to_owned()],
             limit_headers: vec![("ratelimit".parse().unwrap(), HeaderValue::from_static("r=1"))],
             is_private: true,

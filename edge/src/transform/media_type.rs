@@ -71,7 +71,7 @@ pub(crate) fn json_request_type(headers: &HeaderMap) -> Option<HeaderValue> {
     if has_charset {
         forwarded.push_str("; charset=utf-8");
     }
-    HeaderValue::try_from(forwarded).ok()
+    HeaderValue::try_from(forwarded.into_bytes()).ok()
 }
 
 #[cfg(test)]

@@ -76,7 +76,7 @@ pub(crate) struct SecretInterceptor {
 
 impl SecretInterceptor {
     pub(crate) fn new(secret: ClusterSecret, name: &str) -> Self {
-        Self { secret, name: name.parse().ok() }
+        Self { secret, name: name.as_bytes().try_into().ok() }
     }
 }
 

@@ -103,7 +103,7 @@ impl Headers {
                 BinaryMetadataKey::from_bytes(name.as_bytes()).is_ok()
             } else {
                 AsciiMetadataKey::from_bytes(name.as_bytes()).is_ok()
-                    && AsciiMetadataValue::try_from(value).is_ok()
+                    && AsciiMetadataValue::try_from(value.as_bytes()).is_ok()
             }
         };
         if fits {
@@ -125,7 +125,7 @@ impl Headers {
     pub fn write(&self, metadata: &mut MetadataMap) {
         for (name, value) in &self.0 {
             if let Ok(key) = AsciiMetadataKey::from_bytes(name.as_bytes())
-                && let Ok(mut value) = AsciiMetadataValue::try_from(&**value)
+                && let Ok(mut value) = AsciiMetadataValue::try_from(value.as_bytes())
             {
                 value.set_sensitive(true);
                 metadata.append(key, value);

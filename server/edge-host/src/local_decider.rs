@@ -163,7 +163,7 @@ pub(super) fn to_result<'a>(
 ) -> DecisionResult<'a> {
     let mut limit_headers = Vec::with_capacity(headers.len());
     limit_headers.extend(headers.into_iter().filter_map(|(name, value)| {
-        Some((header_name(name)?, HeaderValue::try_from(value).ok()?))
+        Some((header_name(name)?, HeaderValue::try_from(value.into_bytes()).ok()?))
     }));
     match &verdict.outcome {
         Ok(allowed) => DecisionResult {
@@ -230,7 +230,7 @@ fn to_allowed(
 }
 
 fn header(name: &str, value: &str) -> Option<(HeaderName, HeaderValue)> {
-    Some((header_name(name)?, HeaderValue::from_str(value).ok()?))
+    Some((header_name(name)?, HeaderValue::from_bytes(value.as_bytes()).ok()?))
 }
 
 /// The denial's own message, or else its error code.
@@ -269,7 +269,8 @@ pub(super) fn to_denied(
         let own_type = denied.response.as_ref().and_then(|it| it.content_type.parse().ok());
         let json = const { HeaderValue::from_static("application/json") };
         headers.insert(CONTENT_TYPE, own_type.unwrap_or(json));
-        let challenges = denied.challenges.iter().filter_map(|it| HeaderValue::from_str(it).ok());
+        let challenges =
+            denied.challenges.iter().filter_map(|it| HeaderValue::from_bytes(it.as_bytes()).ok());
         for challenge in challenges {
             headers.append(WWW_AUTHENTICATE, challenge);
         }

@@ -50,7 +50,9 @@ pub fn not_found(paths: &str) -> FullResponse {
 pub fn method_not_allowed(allowed: &str) -> FullResponse {
     let message = format!("method not allowed; this path accepts {allowed}");
     let mut response = error(codes::METHOD_NOT_ALLOWED, &message);
-    response.headers_mut().extend(HeaderValue::from_str(allowed).ok().map(|all| (ALLOW, all)));
+    response
+        .headers_mut()
+        .extend(HeaderValue::from_bytes(allowed.as_bytes()).ok().map(|all| (ALLOW, all)));
     response
 }
 

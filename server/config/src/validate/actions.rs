@@ -259,7 +259,7 @@ fn path_rewrite(field: &Field<'_>, text: &str, matches: Option<&Match>) -> Optio
 
 /// The value of a `Host` header, if the text is not empty.
 pub(super) fn host_header(field: &Field<'_>, text: &str) -> Option<HeaderValue> {
-    HeaderValue::from_str(&exact_host(field, text)?).ok()
+    HeaderValue::from_bytes(exact_host(field, text)?.as_bytes()).ok()
 }
 
 /// One host, maybe with a port.
@@ -361,7 +361,7 @@ fn deprecate(field: &Field<'_>, raw: &RawDeprecated, edits: &mut HeaderEdits) {
     }
     for (name, text) in headers {
         edits.set.extend(
-            HeaderValue::try_from(text)
+            HeaderValue::try_from(text.as_bytes())
                 .ok()
                 .map(|value| (HeaderName::from_static(name), HeaderTemplate::from(value))),
         );
@@ -371,9 +371,10 @@ fn deprecate(field: &Field<'_>, raw: &RawDeprecated, edits: &mut HeaderEdits) {
     if !is_link {
         field.key("link").expected("a URL", link);
     }
-    if let (false, Ok(value)) =
-        (link.is_empty(), HeaderValue::try_from(format!("<{link}>; rel=\"deprecation\"")))
-    {
+    if let (false, Ok(value)) = (
+        link.is_empty(),
+        HeaderValue::try_from(format!("<{link}>; rel=\"deprecation\"").into_bytes()),
+    ) {
         edits.add.push((http::header::LINK, HeaderTemplate::from(value)));
     }
 }

@@ -276,7 +276,8 @@ impl Inputs {
     pub(super) fn header_value(&mut self, field: &Field<'_>, text: &str) -> Option<HeaderValue> {
         let text = trim_newlines(text);
         let expanded = self.expand_for(field, text, Target::Header, Component::Edge)?;
-        let mut value = field.check(HeaderValue::from_str(&expanded).or(Err(INVALID_HEADER)))?;
+        let mut value =
+            field.check(HeaderValue::from_bytes(expanded.as_bytes()).or(Err(INVALID_HEADER)))?;
         value.set_sensitive(expanded != text);
         Some(value)
     }

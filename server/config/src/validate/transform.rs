@@ -213,7 +213,7 @@ pub(super) fn error_format(
         "" => "application/json",
         kind => kind,
     };
-    let content_type = HeaderValue::from_str(kind).ok();
+    let content_type = HeaderValue::from_bytes(kind.as_bytes()).ok();
     if content_type.is_none() {
         field
             .key("content_type")

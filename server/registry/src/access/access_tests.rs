@@ -29,7 +29,7 @@ fn bearer_header(
     let ttl = Some(Duration::from_secs(10));
     let spec = TokenSpec { name: "t".into(), role, permissions, ttl };
     let (token, _) = access.create_token(&spec).unwrap();
-    HeaderValue::from_str(&format!("Bearer {}", token.reveal())).unwrap()
+    HeaderValue::from_bytes(format!("Bearer {}", token.reveal()).as_bytes()).unwrap()
 }
 
 fn names(all: &[&str]) -> PeerIdentity {
@@ -68,14 +68,14 @@ fn invalid_header_is_not_anonymous() {
     assert_eq!(access.authorize(Permission::Refund, None, open).unwrap().actor, Actor::Anonymous);
     let text = valid.to_str().unwrap();
     for invalid in ["", "Bearer", "Bearer ", "Basic YTpi", &text[..text.len() - 1], &text[7..]] {
-        let invalid = HeaderValue::from_str(invalid).unwrap();
+        let invalid = HeaderValue::from_bytes(invalid.as_bytes()).unwrap();
         assert_eq!(
             access.authenticate(Some(&invalid), open),
             Err(AuthnError::Malformed),
             "{invalid:?}"
         );
     }
-    let long = HeaderValue::from_str(&format!("{text}{}", " x".repeat(200))).unwrap();
+    let long = HeaderValue::from_bytes(format!("{text}{}", " x".repeat(200)).as_bytes()).unwrap();
     assert_eq!(access.authenticate(Some(&long), open), Err(AuthnError::Malformed));
     clock.advance(Duration::from_secs(10));
     assert_eq!(access.authenticate(Some(&valid), open), Err(AuthnError::Expired));
@@ -86,8 +86,9 @@ fn bearer_scheme_is_case_insensitive() {
     let (_, access) = access(&[]);
     let valid = bearer_header(&access, Some(Role::Operator), &[]);
     let text = valid.to_str().unwrap().replace("Bearer", "bEARER");
-    let caller =
-        access.authenticate(Some(&HeaderValue::from_str(&text).unwrap()), LISTENER).unwrap();
+    let caller = access
+        .authenticate(Some(&HeaderValue::from_bytes(text.as_bytes()).unwrap()), LISTENER)
+        .unwrap();
     assert_eq!(caller.permissions, PermissionSet::ALL);
     assert_eq!(caller.role, Some(Role::Operator));
 }

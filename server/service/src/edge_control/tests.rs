@@ -76,7 +76,8 @@ impl Node {
     fn edge(&self, secret: Option<&str>, token: Option<&str>) -> (Arc<Decider>, JoinSet<()>) {
         let decider = Self::edge_config(&[self.address]);
         let secret = secret.map(|secret| PeerSecret::new(secret.as_bytes()));
-        let token = token.map(|token| HeaderValue::from_str(&format!("Bearer {token}")).unwrap());
+        let token = token
+            .map(|token| HeaderValue::from_bytes(format!("Bearer {token}").as_bytes()).unwrap());
         let attach = ControlClient::new(Arc::clone(&decider), "pod-1".into(), secret, token);
         let mut tasks = JoinSet::new();
         tasks.spawn(attach.run());

@@ -35,7 +35,7 @@ pub(super) async fn post(
     let timestamp = now.as_nanos() / NANOS_PER_SECOND;
     let request = Request::post(&webhook.url)
         .header(CONTENT_TYPE, "application/json")
-        .header("webhook-id", id)
+        .header("webhook-id", id.as_bytes())
         .header("webhook-timestamp", timestamp)
         .header("webhook-signature", signatures(&webhook.secrets, id, timestamp, &body))
         .body(body.into())

@@ -305,7 +305,7 @@ fn fields<'a>(headers: &'a HeaderMap, name: &'static str) -> impl Iterator<Item 
 }
 
 fn set(headers: &mut HeaderMap, name: &'static str, value: String) {
-    if let Ok(value) = HeaderValue::try_from(value) {
+    if let Ok(value) = HeaderValue::try_from(value.into_bytes()) {
         headers.insert(name, value);
     }
 }

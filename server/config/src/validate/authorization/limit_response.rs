@@ -36,7 +36,7 @@ pub(super) fn validate(field: &Field<'_>, raw: &RawLimit) -> Option<Arc<CustomRe
     }
     match &raw.content_type {
         Some(_) if raw.body.is_empty() => field.key("content_type").requires("body"),
-        Some(text) if !text.contains('/') || HeaderValue::from_str(text).is_err() => {
+        Some(text) if !text.contains('/') || HeaderValue::from_bytes(text.as_bytes()).is_err() => {
             field.key("content_type").expected("a media type such as `text/html`", text);
         }
         _ => {}

@@ -10,7 +10,9 @@ use tollgate_proto::v1::{CheckResponse, LimitStatus, Verdict, duration};
 /// Adds `RateLimit-Policy` and `RateLimit`, and for a denial the headers of its [`Retry`].
 pub(super) fn add(headers: &mut HeaderMap, response: &CheckResponse) {
     let mut add = |name: &str, value: String| {
-        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+        if let (Ok(name), Ok(value)) =
+            (HeaderName::try_from(name), HeaderValue::try_from(value.into_bytes()))
+        {
             headers.insert(name, value);
         }
     };
