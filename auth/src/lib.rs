@@ -14,7 +14,6 @@ mod cookies;
 mod credential;
 mod denial;
 pub mod events;
-mod http;
 mod identity;
 pub mod introspection;
 mod issuer;

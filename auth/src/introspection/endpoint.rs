@@ -15,11 +15,11 @@ use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::sync::OnceCell;
+use tollgate_http::{FetchError, HttpFetcher};
 use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::response::Response;
 use crate::events::{self, log};
-use crate::http::{FetchError, HttpFetcher};
 use crate::jwks::{Discovery, DiscoveryError};
 use crate::jwt::strict_json;
 

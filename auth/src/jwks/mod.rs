@@ -19,6 +19,8 @@ mod source;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use tollgate_http::{FetchError, FetchPolicy, HttpFetcher, Proxies};
+
 pub use self::discovery::Discovery;
 pub(crate) use self::discovery::DiscoveryError;
 pub use self::fetch::{Fetch, FetchRequest, FetchResponse};
@@ -29,4 +31,3 @@ pub(crate) use self::remote::clock;
 pub use self::remote::{JwksLocation, RefreshTask, RemoteKeys, Settings, log_skipped_key};
 pub use self::set::{Candidates, KeyOrigin, KeySet, KeySetBounds, KeySetError, SkippedKey};
 pub use self::source::{KeyStore, StaticKeys};
-pub use crate::http::{FetchError, FetchPolicy, HttpFetcher, Proxies};

@@ -7,12 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::time::{sleep, timeout};
 use tollgate_core::time::Clock;
+use tollgate_http::{Body, Connection, read_body};
 use tollgate_runtime::backoff;
 
 use super::attempt_error::cause;
@@ -152,43 +149,17 @@ async fn probe(service: &Service, endpoint: &Endpoint, check: &HealthCheck) -> R
     if !is_h2 {
         request = request.header("host", host);
     }
-    let mut request = request.body(Full::new(body)).map_err(text)?;
+    let mut request = request.body(body).map_err(text)?;
     request.headers_mut().extend(check.headers.clone());
-    let stream = TokioIo::new(stream);
-    if is_h2 {
-        let opened = http2::handshake(TokioExecutor::new(), stream).await;
-        let (mut sender, connection) = opened.map_err(text)?;
-        drive(connection, async {
-            check_response(sender.send_request(request).await.map_err(text)?, kind).await
-        })
-        .await
-    } else {
-        let (mut sender, connection) = http1::handshake(stream).await.map_err(text)?;
-        drive(connection, async {
-            check_response(sender.send_request(request).await.map_err(text)?, kind).await
-        })
-        .await
-    }
+    let mut connection = Connection::open(Box::new(stream), is_h2).await.map_err(text)?;
+    check_response(connection.send(request).await.map_err(text)?, kind).await
 }
 
 fn text(error: impl std::error::Error) -> String {
     cause(&error).into()
 }
 
-/// Awaits the response while driving the connection.
-async fn drive<C: Future, T>(connection: C, response: impl Future<Output = T>) -> T {
-    let (mut connection, mut response) = (std::pin::pin!(connection), std::pin::pin!(response));
-    tokio::select! {
-        biased;
-        response = &mut response => response,
-        _ = &mut connection => response.await,
-    }
-}
-
-async fn check_response(
-    response: Response<Incoming>,
-    kind: &HealthCheckKind,
-) -> Result<(), String> {
+async fn check_response(response: Response<Body>, kind: &HealthCheckKind) -> Result<(), String> {
     let status = response.status();
     let is_healthy = match kind {
         HealthCheckKind::Http(_, expected) => expected.iter().any(|it| it.matches(status)),
@@ -203,8 +174,7 @@ async fn check_response(
     if let Some(status) = grpc_status(response.headers()).filter(|status| *status != 0) {
         return Err(format!("gRPC status {status}"));
     }
-    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
-    let body = body.map_err(|error| error.to_string())?;
+    let body = read_body(response.into_body(), RESPONSE_BYTES_MAX).await.map_err(text)?;
     let status = body.trailers().and_then(grpc_status).unwrap_or(0);
     match &*body.to_bytes() {
         GRPC_SERVING => Ok(()),

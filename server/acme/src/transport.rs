@@ -13,9 +13,9 @@ use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use serde_json::Value;
 use tokio::time::timeout;
-use tollgate_auth::jwks::{FetchPolicy, HttpFetcher, Proxies};
 use tollgate_config::Acme;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_http::{FetchPolicy, HttpFetcher, Proxies};
 use tollgate_runtime::backoff;
 
 use crate::failure::error_type;

@@ -7,14 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use http::Request;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, TE, USER_AGENT};
-use http::{Request, Response};
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio_util::task::AbortOnDropHandle;
 use tollgate_core::time::Clock;
+use tollgate_http::{Connection, FetchError, Origin, read_body};
 use tollgate_runtime::connect::Connector;
 
 use crate::response::{Accepted, BoxError, CollectorResponse, ExportError, RESPONSE_BYTES_MAX};
@@ -27,16 +23,6 @@ const REDIRECTS_MAX: usize = 5;
 pub(crate) struct Client {
     pub(crate) target: Target,
     connection: Option<Connection>,
-}
-
-struct Connection {
-    sender: Sender,
-    _task: AbortOnDropHandle<()>,
-}
-
-enum Sender {
-    Http(http1::SendRequest<Full<Bytes>>),
-    Grpc(http2::SendRequest<Full<Bytes>>),
 }
 
 impl Client {
@@ -82,15 +68,16 @@ impl Client {
     ) -> Result<CollectorResponse, ExportError> {
         // Only a connection to the configured origin is kept, and only after a whole exchange.
         let is_kept = target.has_origin_of(&self.target);
-        let mut connection = match self.connection.take_if(|_| is_kept).filter(Connection::is_open)
-        {
+        let kept = self.connection.take_if(|_| is_kept);
+        let mut connection = match kept.filter(|kept| !kept.is_closed()) {
             Some(open) => open,
             None => connect(target).await?,
         };
-        let (head, body) = connection.send(request(target, message)?).await?.into_parts();
+        let sent = connection.send(request(target, message)?);
+        let (head, body) = sent.await.map_err(BoxError::from)?.into_parts();
         let mut response =
             CollectorResponse { status: head.status, fields: head.headers, body: Vec::new() };
-        match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
+        match read_body(body, RESPONSE_BYTES_MAX).await {
             Ok(body) => {
                 response.fields.extend(body.trailers().cloned().unwrap_or_default());
                 response.body = body.to_bytes().into();
@@ -98,8 +85,8 @@ impl Client {
                     self.connection = Some(connection);
                 }
             }
-            Err(error) if error.is::<LengthLimitError>() => return Err(ExportError::TooLarge),
-            Err(error) if target.is_grpc => return Err(error.into()),
+            Err(FetchError::TooLarge(_)) => return Err(ExportError::TooLarge),
+            Err(error) if target.is_grpc => return Err(ExportError::Transport(error.into())),
             // The status has arrived, and a retry after a success would duplicate the data.
             Err(_) => {}
         }
@@ -107,60 +94,27 @@ impl Client {
     }
 }
 
-impl Connection {
-    fn is_open(&self) -> bool {
-        match &self.sender {
-            Sender::Http(sender) => !sender.is_closed(),
-            Sender::Grpc(sender) => !sender.is_closed(),
-        }
-    }
-
-    async fn send(
-        &mut self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, BoxError> {
-        match &mut self.sender {
-            Sender::Http(sender) => {
-                sender.ready().await?;
-                Ok(sender.send_request(request).await?)
-            }
-            Sender::Grpc(sender) => Ok(sender.send_request(request).await?),
-        }
-    }
-}
-
 /// Certificates are read for each connection, so that renewed ones need no restart.
 async fn connect(target: &Target) -> Result<Connection, BoxError> {
-    let host = target.uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    let port = target.uri.port_u16().unwrap_or(if target.is_tls() { 443 } else { 80 });
+    let Origin { is_tls, host, port } = Origin::from_url(&target.uri);
     let mut connector = Connector::default();
-    if target.is_tls() {
+    if is_tls {
         let mut config = Arc::unwrap_or_clone(target.tls.load()?);
         if !target.is_grpc {
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
         }
         connector.tls = Some(Arc::new(config));
     }
-    let stream = connector.connect(host, port).await?;
-    // A connection's error shows in the call that it fails.
-    let (sender, task) = if target.is_grpc {
-        let (sender, task) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
-        (Sender::Grpc(sender), tokio::spawn(async { drop(task.await) }))
-    } else {
-        let (sender, task) = http1::handshake(TokioIo::new(stream)).await?;
-        (Sender::Http(sender), tokio::spawn(async { drop(task.await) }))
-    };
-    Ok(Connection { sender, _task: AbortOnDropHandle::new(task) })
+    Ok(Connection::open(connector.connect(&host, port).await?, target.is_grpc).await?)
 }
 
-fn request(target: &Target, message: &[u8]) -> Result<Request<Full<Bytes>>, BoxError> {
+fn request(target: &Target, message: &[u8]) -> Result<Request<Bytes>, BoxError> {
     let mut body = message.to_vec();
     if target.is_gzip {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(message)?;
         body = encoder.finish()?;
     }
-    let agent = concat!("tollgate/", env!("CARGO_PKG_VERSION"));
     let (mut request, encoding) = if target.is_grpc {
         let length = u32::try_from(body.len())?.to_be_bytes();
         body = [&[u8::from(target.is_gzip)], &length[..], &body].concat();
@@ -175,7 +129,8 @@ fn request(target: &Target, message: &[u8]) -> Result<Request<Full<Bytes>>, BoxE
     if target.is_gzip {
         request = request.header(encoding, "gzip");
     }
-    let mut request = request.header(USER_AGENT, agent).body(Full::from(body))?;
+    let mut request =
+        request.header(USER_AGENT, tollgate_http::USER_AGENT).body(Bytes::from(body))?;
     request.headers_mut().extend(target.headers.clone());
     Ok(request)
 }

@@ -7,13 +7,17 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use http::{Request, request};
 use tokio::net::TcpStream;
+use tollgate_http::{Connection, read_body};
 
 const STEP: Duration = Duration::from_millis(100);
 
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Far more than any response of the demo.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// Each client of the limit `search` (60 a minute): its name, the hits that it begins with, and
 /// the steps between its further ones.
@@ -38,39 +42,39 @@ pub(super) struct Targets {
 /// Never ends.
 pub(super) async fn run(Targets { edge, http, key }: Targets) {
     let search = |client: &str, hits: u64| {
-        let body = format!(
+        format!(
             r#"{{"hits":{hits},"subject":{{"limit":{{"name":"search","values":{{"client":"{client}"}}}}}}}}"#
-        );
-        (format!("POST /v1/check HTTP/1.0\r\ncontent-length: {}", body.len()), body)
+        )
     };
-    let order = format!("GET /api/v2/users/7/orders HTTP/1.0\r\nx-api-key: {key}");
     for step in 0_u64.. {
         for (client, first, steps) in SEARCHERS {
             if step % steps == 0 {
-                let (head, body) = search(client, if step == 0 { first } else { 1 });
-                send(http, &head, &body).await;
+                let body = search(client, if step == 0 { first } else { 1 });
+                send(http, Request::post("/v1/check"), body).await;
             }
         }
         if step % ORDER_STEPS == 0 {
-            send(edge, &order, "").await;
+            let order = Request::get("/api/v2/users/7/orders").header("x-api-key", &key);
+            send(edge, order, String::new()).await;
         }
         // A wave, so that the charts have a shape.
         for _ in 0..1 + (step / 30 % 8).abs_diff(4) / 2 {
-            send(edge, "GET /shop HTTP/1.0", "").await;
+            send(edge, Request::get("/shop"), String::new()).await;
         }
         tokio::time::sleep(STEP).await;
     }
 }
 
 /// One request, whose response and failure do not matter.
-async fn send(mut address: SocketAddr, head: &str, body: &str) {
+async fn send(mut address: SocketAddr, head: request::Builder, body: String) {
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     let exchange = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(format!("{head}\r\nhost: {address}\r\n\r\n{body}").as_bytes()).await?;
-        stream.read_to_end(&mut Vec::new()).await
+        let request = head.header("host", address.to_string()).body(body.into())?;
+        let stream = Box::new(TcpStream::connect(address).await?);
+        let response = Connection::open(stream, false).await?.send(request).await?;
+        anyhow::Ok(read_body(response.into_body(), RESPONSE_BYTES_MAX).await?)
     };
     drop(tokio::time::timeout(TIMEOUT, exchange).await);
 }

@@ -98,7 +98,7 @@ impl ConnectionArgs {
                 }
                 Ok(ConnectionConfig { endpoint, token: None, tls: None })
             }
-            Endpoint::Tcp { is_tls, .. } => {
+            Endpoint::Tcp(origin) => {
                 let token = file(&self.token_file, TOKEN_FILE);
                 let token = token.map(|path| load_token(&path, &endpoint)).transpose()?;
                 let pair = match (
@@ -113,7 +113,7 @@ impl ConnectionArgs {
                     }
                 };
                 let roots = file(&self.ca_cert, CA_CERT);
-                let tls = is_tls.then(|| tls(roots, pair, &endpoint, value)).transpose()?;
+                let tls = origin.is_tls.then(|| tls(roots, pair, &endpoint, value)).transpose()?;
                 Ok(ConnectionConfig { endpoint, token, tls })
             }
         }

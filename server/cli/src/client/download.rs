@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes};
 use http::Method;
 use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use tollgate_http::Body;
 
 use super::transport::{self, AdminRequest, TransportError};
 use super::{Session, cancelled, check_status, transport_error};
@@ -20,7 +20,7 @@ const ERROR_BYTES_MAX: u64 = 1 << 20;
 
 /// The body of a successful response.
 pub(crate) struct Download {
-    body: Incoming,
+    body: Body,
     session: Session,
     part: Bytes,
     /// Why reading failed.

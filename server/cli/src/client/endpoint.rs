@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use http::Uri;
+use tollgate_http::Origin;
 
 const SYNTAX: &str = "expected `http://HOST:PORT`, `https://HOST:PORT` or `unix:/PATH`";
 
@@ -14,12 +15,7 @@ pub(super) enum Endpoint {
     /// The admin socket.
     Socket(PathBuf),
     /// The admin listener.
-    Tcp {
-        /// A name or an address, without brackets.
-        host: String,
-        port: u16,
-        is_tls: bool,
-    },
+    Tcp(Origin),
 }
 
 impl Endpoint {
@@ -36,32 +32,24 @@ impl Endpoint {
             };
         }
         let uri: Uri = text.parse().map_err(|_| invalid())?;
-        let is_tls = match uri.scheme_str() {
-            Some("http") => false,
-            Some("https") => true,
-            _ => return Err(invalid()),
-        };
+        if !matches!(uri.scheme_str(), Some("http" | "https")) {
+            return Err(invalid());
+        }
         let authority = uri.authority().ok_or_else(invalid)?;
         let is_bare = matches!(uri.path(), "" | "/") && uri.query().is_none();
         if !is_bare || authority.as_str().contains('@') || text.contains('#') {
             return Err(format!("{}; remove the URL's user, path, query or fragment", invalid()));
         }
-        let port = authority.port_u16().filter(|port| *port > 0);
-        let port =
-            port.ok_or_else(|| format!("{}; a port from 1 to 65535 is required", invalid()))?;
-        let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
-        if host.is_empty() {
-            return Err(invalid());
+        if authority.port_u16().is_none_or(|port| port == 0) {
+            return Err(format!("{}; a port from 1 to 65535 is required", invalid()));
         }
-        Ok(Self::Tcp { host, port, is_tls })
+        let origin = Origin::from_url(&uri);
+        if origin.host.is_empty() { Err(invalid()) } else { Ok(Self::Tcp(origin)) }
     }
 
     /// Whether what is sent there can be read on a network: in the clear, and to another machine.
     pub(super) fn is_exposed(&self) -> bool {
-        match self {
-            Self::Socket(_) | Self::Tcp { is_tls: true, .. } => false,
-            Self::Tcp { host, is_tls: false, .. } => !is_loopback(host),
-        }
+        matches!(self, Self::Tcp(origin) if !origin.is_tls && !is_loopback(&origin.host))
     }
 }
 
@@ -76,11 +64,7 @@ impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Socket(path) => path.display().fmt(f),
-            Self::Tcp { host, port, is_tls } => {
-                let scheme = if *is_tls { "https" } else { "http" };
-                let (open, close) = if host.contains(':') { ("[", "]") } else { ("", "") };
-                write!(f, "{scheme}://{open}{host}{close}:{port}")
-            }
+            Self::Tcp(origin) => origin.fmt(f),
         }
     }
 }

@@ -8,14 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, HOST};
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
 use tollgate_admin_api::socket;
+use tollgate_http::{Body, Connection, read_body};
 use tollgate_listen::tls;
-use tollgate_runtime::connect::{AddressPolicy, BoxIo, ConnectError, Connector};
+use tollgate_runtime::connect::{AddressPolicy, BoxIo, ConnectError, Connector, error_chain};
 
 use super::connection::ConnectionConfig;
 use super::endpoint::Endpoint;
@@ -60,32 +57,36 @@ pub(super) async fn exchange(
     call: AdminRequest,
 ) -> Result<(StatusCode, Bytes), TransportError> {
     let whole = async {
-        let stream = connect(config);
-        let stream = tokio::time::timeout(CONNECT_MAX, stream).await;
-        let stream = stream.map_err(|_| TransportError::Timeout(CONNECT_MAX))??;
-        send(stream, request(config, call)?).await
+        let (head, body) = open(config, call).await?.into_parts();
+        Ok((head.status, read(body).await?))
     };
     let response = tokio::time::timeout(EXCHANGE_MAX, whole).await;
     response.map_err(|_| TransportError::Timeout(EXCHANGE_MAX))?
 }
 
-/// Sends one request, and leaves the response's body unread. The connection ends with the runtime.
+/// Sends one request, and leaves the response's body unread.
 pub(super) async fn open(
     config: &ConnectionConfig,
     call: AdminRequest,
-) -> Result<Response<Incoming>, TransportError> {
+) -> Result<Response<Body>, TransportError> {
     let stream = tokio::time::timeout(CONNECT_MAX, connect(config)).await;
     let stream = stream.map_err(|_| TransportError::Timeout(CONNECT_MAX))??;
-    let handshake = http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = handshake.map_err(|error| classify(&error))?;
-    tokio::spawn(connection);
-    sender.send_request(request(config, call)?).await.map_err(|error| classify(&error))
+    let mut connection = Connection::open(stream, false).await.map_err(|error| classify(&error))?;
+    connection.send(request(config, call)?).await.map_err(|error| classify(&error))
+}
+
+async fn read(body: Body) -> Result<Bytes, TransportError> {
+    match read_body(body, RESPONSE_BYTES_MAX).await {
+        Ok(body) => Ok(body.to_bytes()),
+        // The caller's message already calls the response incomplete.
+        Err(error) => Err(classify(error.source().unwrap_or(&error))),
+    }
 }
 
 async fn connect(config: &ConnectionConfig) -> Result<BoxIo, TransportError> {
     let (host, port) = match &config.endpoint {
         Endpoint::Socket(path) => return Ok(Box::new(connect_unix(path).await?)),
-        Endpoint::Tcp { host, port, .. } => (host.as_str(), *port),
+        Endpoint::Tcp(origin) => (&*origin.host, origin.port),
     };
     let policy = match (&config.token, &config.tls) {
         // A token in cleartext must not leave this machine.
@@ -126,40 +127,16 @@ async fn connect_unix(path: &Path) -> Result<UnixStream, TransportError> {
 fn request(
     config: &ConnectionConfig,
     call: AdminRequest,
-) -> Result<Request<Full<Bytes>>, TransportError> {
+) -> Result<Request<Bytes>, TransportError> {
     let host = match &config.endpoint {
         Endpoint::Socket(_) => "tollgate".to_owned(),
-        tcp => {
-            tcp.to_string().split_once("//").map(|(_, host)| host.to_owned()).unwrap_or_default()
-        }
+        Endpoint::Tcp(origin) => origin.authority(),
     };
     let mut request = Request::builder().method(call.method).uri(call.target).header(HOST, host);
     if let Some(token) = &config.token {
         request = request.header(AUTHORIZATION, token.header.clone());
     }
-    let request = request.body(Full::new(Bytes::from(call.body)));
-    request.map_err(|error| TransportError::Aborted(error.to_string()))
-}
-
-async fn send(
-    stream: BoxIo,
-    request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Bytes), TransportError> {
-    let handshake = http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = handshake.map_err(|error| classify(&error))?;
-    let response = async {
-        let response = sender.send_request(request).await.map_err(|error| classify(&error))?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        Ok((head.status, body.map_err(|error| classify(&*error))?.to_bytes()))
-    };
-    let mut response = std::pin::pin!(response);
-    // Driven here instead of in a task: nothing is left over when the exchange ends.
-    tokio::select! {
-        biased;
-        response = &mut response => response,
-        _ended = connection => response.await,
-    }
+    request.body(call.body.into()).map_err(|error| TransportError::Aborted(error.to_string()))
 }
 
 /// Classifies an error by its chain: with TLS 1.3, a refused certificate shows only when the
@@ -170,14 +147,6 @@ pub(super) fn classify(error: &(dyn Error + 'static)) -> TransportError {
             Some(alert) => TransportError::NotAdmitted(format!("{alert:?}")),
             None => TransportError::Handshake(tls::HandshakeError(error.clone()).to_string()),
         },
-        None => {
-            let mut text = error.to_string();
-            let mut source = error.source();
-            while let Some(error) = source {
-                text.push_str(&format!(": {error}"));
-                source = error.source();
-            }
-            TransportError::Aborted(text)
-        }
+        None => TransportError::Aborted(error_chain(error)),
     }
 }

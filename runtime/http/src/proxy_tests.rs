@@ -8,9 +8,8 @@ use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::fetcher_tests::{FakeResolver, Server, client_config, head, ok};
+use super::fetcher_tests::{Server, client_config, get, head, ok, resolve_to};
 use super::*;
-use crate::jwks::{Fetch as _, FetchRequest};
 
 /// Variables of an environment.
 fn proxies(set: &[(&str, &str)]) -> Proxies {
@@ -72,21 +71,21 @@ fn common_proxy_url_forms_parse() {
         ("http://[::1]:3128", "http://[::1]:3128"),
         (" http://ann:p%40ss@proxy.test:3128 ", "http://proxy.test:3128"),
     ] {
-        assert_eq!(found(text).unwrap().proxy.unwrap().to_string(), expected);
+        assert_eq!(found(text).unwrap().proxy.unwrap().origin.to_string(), expected);
     }
     for invalid in ["socks5://proxy.test:1080", "http://", "http://proxy.test:port", "http://a b:1"]
     {
         assert!(found(invalid).unwrap().proxy.is_err(), "{invalid}");
     }
     let proxy = found("http://ann:p%40ss@proxy.test").unwrap();
-    assert!(!format!("{proxy:?}").contains("ss@"), "{proxy:?}");
+    assert!(!["ss@", "YW5u"].iter().any(|it| format!("{proxy:?}").contains(it)), "{proxy:?}");
     assert_eq!(proxy.proxy.unwrap().credentials.unwrap(), "Basic YW5uOnBAc3M=");
 
     assert!(found("").is_none() && found(" ").is_none());
     assert!(proxies(&[("HTTPS_PROXY", "a")]).find(false, "idp.test", 80).is_none());
     assert!(proxies(&[("http_proxy", "a")]).find(false, "idp.test", 80).is_some());
     let both = proxies(&[("https_proxy", "a"), ("HTTPS_PROXY", "b")]);
-    assert_eq!(&*both.find(true, "idp.test", 443).unwrap().proxy.clone().unwrap().host, "a");
+    assert_eq!(&*both.find(true, "idp.test", 443).unwrap().proxy.clone().unwrap().origin.host, "a");
 }
 
 /// A proxy on this machine that leads everybody to one server.
@@ -137,16 +136,15 @@ async fn fetch_uses_environment_proxy() {
         let named = format!("http://ann:secret@{}", proxy.address);
         let set = [("https_proxy", named.as_str()), ("HTTP_PROXY", named.as_str())];
         // The name need not resolve here; the proxy resolves it.
-        let resolver = FakeResolver::always(proxy.address);
+        let resolver = resolve_to(proxy.address);
         let policy = FetchPolicy { insecure_http: true, private_networks: false };
         let fetcher =
             HttpFetcher::with_resolver(&client_config(Some(&server.certificate)), policy, resolver);
         let fetcher = fetcher.with_proxies(proxies(&set));
         for _ in 0..2 {
             let url = url.parse().unwrap();
-            let response =
-                fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 9 }).await.unwrap();
-            assert_eq!(response.body.unwrap(), "{}");
+            let response = get(&fetcher, &url, 9).await.unwrap();
+            assert_eq!(response.body(), "{}");
         }
         let heads = proxy.heads.lock();
         assert_eq!((heads.len(), server.connections()), (1, 1), "the way is kept, too");
@@ -166,13 +164,12 @@ async fn proxy_error_omits_password() {
         (at.as_str(), vec!["HTTPS_PROXY", "403", "NO_PROXY"]),
         ("socks5://ann:secret@127.0.0.1:1", vec!["HTTPS_PROXY", "`http://`"]),
     ] {
-        let resolver = FakeResolver::always(proxy.address);
+        let resolver = resolve_to(proxy.address);
         let fetcher =
             HttpFetcher::with_resolver(&client_config(None), FetchPolicy::default(), resolver);
         let fetcher = fetcher.with_proxies(proxies(&[("HTTPS_PROXY", named)]));
         let url = "https://idp.test/keys".parse().unwrap();
-        let error =
-            fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 9 }).await.unwrap_err();
+        let error = get(&fetcher, &url, 9).await.unwrap_err();
         let text = error.to_string();
         assert_eq!(error.name(), "proxy");
         assert!(words.iter().all(|word| text.contains(word)) && !text.contains("secret"), "{text}");
@@ -186,7 +183,7 @@ async fn proxied_private_addresses_are_refused() {
     let server = Server::start(ok("", "{}"), true).await;
     let proxy = MockProxy::start(OPENED, server.address).await;
     let named = format!("http://{}", proxy.address);
-    let resolver = FakeResolver::always(proxy.address);
+    let resolver = resolve_to(proxy.address);
     let fetcher =
         HttpFetcher::with_resolver(&client_config(None), FetchPolicy::default(), resolver);
     let fetcher = fetcher.with_proxies(proxies(&[("HTTPS_PROXY", &named)]));
@@ -194,8 +191,7 @@ async fn proxied_private_addresses_are_refused() {
         ["127.0.0.1", "[::1]", "10.0.0.1", "localhost", "a.localhost.", "127.1", "0x7f000001"]
     {
         let url = format!("https://{host}/keys").parse().unwrap();
-        let error =
-            fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 9 }).await.unwrap_err();
+        let error = get(&fetcher, &url, 9).await.unwrap_err();
         assert!(["address", "url"].contains(&error.name()), "{host}: {error}");
     }
     assert!(proxy.heads.lock().is_empty());

@@ -1,15 +1,15 @@
 //! Tests fetching from misbehaving servers (J16).
 
 use std::collections::VecDeque;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, pending, ready};
-use http::Uri;
+use futures_util::future::{pending, ready};
+use http::{Request, Response, Uri};
 use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -18,12 +18,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-use super::fetcher::Resolve;
+use super::fetcher::Resolver;
 use super::*;
-use crate::jwks::testing::jwks;
-use crate::jwks::{
-    Fetch as _, FetchRequest, FetchResponse, JwksLocation, KeyStore as _, RemoteKeys, Settings,
-};
 
 /// A local server that always sends the same response and keeps connections open.
 pub(super) struct Server {
@@ -78,16 +74,14 @@ impl Server {
 
     /// A fetcher that trusts this server.
     fn fetcher(&self, policy: FetchPolicy) -> HttpFetcher {
-        let to = FakeResolver::always(self.address);
+        let to = resolve_to(self.address);
         HttpFetcher::with_resolver(&client_config(Some(&self.certificate)), policy, to)
     }
 
-    async fn get(&self, url: &str) -> Result<FetchResponse, FetchError> {
-        let url: Uri = url.parse().unwrap();
+    async fn get(&self, url: &str) -> Result<Response<Bytes>, FetchError> {
+        let request = Request::get(url).header("if-none-match", "\"1\"").body(Bytes::new())?;
         let policy = FetchPolicy { private_networks: true, insecure_http: false };
-        self.fetcher(policy)
-            .get(FetchRequest { url: &url, etag: Some("\"1\""), bytes_max: 1000 })
-            .await
+        self.fetcher(policy).send(&request, 1000).await
     }
 
     pub(super) fn connections(&self) -> usize {
@@ -132,28 +126,29 @@ pub(super) fn client_config(certificate: Option<&CertificateDer<'static>>) -> Cl
         .with_no_client_auth()
 }
 
-/// A resolver that returns each result in turn and repeats the last.
-pub(super) struct FakeResolver(Mutex<VecDeque<Vec<SocketAddr>>>);
-
-impl FakeResolver {
-    pub(super) fn always(address: SocketAddr) -> Self {
-        Self::sequence([vec![address]])
-    }
-
-    fn sequence(answers: impl Into<VecDeque<Vec<SocketAddr>>>) -> Self {
-        Self(Mutex::new(answers.into()))
-    }
+pub(super) fn resolve_to(address: SocketAddr) -> Resolver {
+    resolve_in_turn([vec![address]])
 }
 
-impl Resolve for FakeResolver {
-    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        let mut answers = self.0.lock();
+/// A resolver that returns each result in turn and repeats the last.
+fn resolve_in_turn(answers: impl Into<VecDeque<Vec<SocketAddr>>>) -> Resolver {
+    let answers = Mutex::new(answers.into());
+    Box::new(move |_, _| {
+        let mut answers = answers.lock();
         let response = answers[0].clone();
         if answers.len() > 1 {
             answers.pop_front();
         }
         ready(Ok(response)).boxed()
-    }
+    })
+}
+
+pub(super) async fn get(
+    fetcher: &HttpFetcher,
+    url: &Uri,
+    bytes_max: usize,
+) -> Result<Response<Bytes>, FetchError> {
+    fetcher.send(&Request::get(url).body(Bytes::new())?, bytes_max).await
 }
 
 pub(super) fn ok(headers: &str, body: &str) -> String {
@@ -162,37 +157,30 @@ pub(super) fn ok(headers: &str, body: &str) -> String {
 
 #[tokio::test]
 async fn fetch_verifies_the_server_certificate() {
-    let headers = "etag: \"2\"\r\ncache-control: public, Max-Age=60\r\n";
-    let server = Server::start(ok(headers, "{}"), true).await;
+    let server = Server::start(ok("", "{}"), true).await;
     let response = server.get("https://idp.test/keys").await.unwrap();
-    assert_eq!(response.body.unwrap(), "{}");
-    assert_eq!(response.etag.as_deref(), Some("\"2\""));
-    let fresh_for = response.freshness.remaining(std::time::UNIX_EPOCH);
-    assert_eq!(fresh_for, Some(Duration::from_secs(60)));
+    assert_eq!(response.body(), "{}");
 
     let other = server.get("https://other.test/keys").await;
     assert!(matches!(other, Err(FetchError::Tls(_))), "{other:?}");
     let policy = FetchPolicy { private_networks: true, insecure_http: false };
-    let fetcher = HttpFetcher::with_resolver(
-        &client_config(None),
-        policy,
-        FakeResolver::always(server.address),
-    );
+    let fetcher =
+        HttpFetcher::with_resolver(&client_config(None), policy, resolve_to(server.address));
     let url = "https://idp.test/keys".parse().unwrap();
-    let unknown = fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 1000 }).await;
+    let unknown = get(&fetcher, &url, 1000).await;
     assert!(matches!(unknown, Err(FetchError::Tls(_))), "{unknown:?}");
 
     let server = Server::start("HTTP/1.1 304 Not Modified\r\n\r\n", true).await;
-    assert_eq!(server.get("https://idp.test/keys").await.unwrap().body, None);
+    assert_eq!(server.get("https://idp.test/keys").await.unwrap().status(), 304);
 }
 
 #[tokio::test]
 async fn request_keeps_method_headers_and_body() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let resolver = FakeResolver::always(listener.local_addr().unwrap());
+    let resolver = resolve_to(listener.local_addr().unwrap());
     let policy = FetchPolicy { private_networks: true, insecure_http: true };
     let fetcher = HttpFetcher::with_resolver(&client_config(None), policy, resolver);
-    let request = http::Request::post("http://idp.test/introspect").header("x-a", "b");
+    let request = Request::post("http://idp.test/introspect").header("x-a", "b");
     let request = request.body("token=t".into()).unwrap();
     let server = async {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -226,14 +214,13 @@ async fn connection_is_reused_while_open() {
         let scheme = if is_tls { "https" } else { "http" };
         for path in ["configuration", "keys", "keys"] {
             let url = format!("{scheme}://idp.test/{path}").parse().unwrap();
-            let response =
-                fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 1000 }).await.unwrap();
-            assert_eq!(response.body.unwrap(), "{}");
+            let response = get(&fetcher, &url, 1000).await.unwrap();
+            assert_eq!(response.body(), "{}");
         }
         assert_eq!(server.connections(), expected, "{limit} answers, TLS: {is_tls}");
         // Another host is another server, whatever its address.
         let url = format!("{scheme}://idp.test:8443/").parse().unwrap();
-        fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 1000 }).await.unwrap();
+        get(&fetcher, &url, 1000).await.unwrap();
         assert_eq!(server.connections(), expected + 1);
     }
 }
@@ -274,7 +261,7 @@ async fn plain_http_requires_opt_in() {
     assert_eq!(server.connections(), 0);
     let fetcher = server.fetcher(FetchPolicy { private_networks: true, insecure_http: true });
     let url = "http://idp.test/".parse().unwrap();
-    fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 2 }).await.unwrap();
+    get(&fetcher, &url, 2).await.unwrap();
 }
 
 #[tokio::test]
@@ -282,15 +269,13 @@ async fn dns_rebinding_is_refused() {
     let server = Server::start(ok("", "{}"), true).await;
     let url = "https://idp.test/keys".parse().unwrap();
     let fetcher = server.fetcher(FetchPolicy::default());
-    let error =
-        fetcher.get(FetchRequest { url: &url, etag: None, bytes_max: 2 }).await.unwrap_err();
+    let error = get(&fetcher, &url, 2).await.unwrap_err();
     assert!(matches!(error, FetchError::Address(_)), "{error}");
     assert!(error.to_string().contains("private_networks"), "it says what would permit it");
     assert_eq!(server.connections(), 0);
 
     let (public, private) = ("1.1.1.1:443".parse().unwrap(), "10.0.0.1:443".parse().unwrap());
-    let resolver =
-        FakeResolver::sequence([vec![public], vec![private], vec![private, public], vec![]]);
+    let resolver = resolve_in_turn([vec![public], vec![private], vec![private, public], vec![]]);
     let fetcher =
         HttpFetcher::with_resolver(&client_config(None), FetchPolicy::default(), resolver);
     assert_eq!(fetcher.addresses("idp.test", 443).await.unwrap(), [public]);
@@ -300,22 +285,31 @@ async fn dns_rebinding_is_refused() {
 }
 
 #[tokio::test]
-async fn stalled_key_server_times_out() {
-    let keys = jwks(&["a"]);
-    let stalled = format!("HTTP/1.1 200 OK\r\ncontent-length: 900\r\n\r\n{keys}");
-    for (response, timeout, is_valid) in [(ok("", &keys), 30_000, true), (stalled, 200, false)] {
-        let server = Server::start(response, true).await;
-        let source =
-            JwksLocation::url("https://idp.test/keys", &"https://idp.test".into()).unwrap();
-        let settings = Settings {
-            timeout: Duration::from_millis(timeout),
-            ..Settings::new("idp".into(), source)
-        };
-        let fetcher = server.fetcher(FetchPolicy { private_networks: true, insecure_http: false });
-        let (remote, refresh) = RemoteKeys::new(settings, fetcher);
-        let mut tasks = JoinSet::new();
-        tasks.spawn(refresh.run());
-        remote.first_attempt().await;
-        assert_eq!(remote.current().is_ok_and(|keys| keys.has_kid("a")), is_valid);
+async fn delivery_ignores_the_response_body() {
+    let unfinished = "HTTP/1.1 202 Accepted\r\ncontent-length: 9\r\n\r\n";
+    let empty = "HTTP/1.1 202 Accepted\r\ncontent-encoding: gzip\r\ncontent-length: 0\r\n\r\n";
+    for (response, connections) in [(unfinished, 2), (empty, 1)] {
+        let server = Server::start(response, false).await;
+        let fetcher = server.fetcher(FetchPolicy { private_networks: true, insecure_http: true });
+        let request = Request::post("http://idp.test/").body(Bytes::new()).unwrap();
+        for _ in 0..2 {
+            assert_eq!(fetcher.deliver(&request, 1).await.unwrap().status, 202);
+        }
+        assert_eq!(server.connections(), connections);
     }
+}
+
+#[tokio::test]
+async fn body_keeps_its_connection_open() {
+    let (ours, mut theirs) = tokio::io::duplex(1024);
+    let mut connection = Connection::open(Box::new(ours), false).await.unwrap();
+    let server = async {
+        head(&mut theirs).await.unwrap();
+        theirs.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n").await.unwrap();
+    };
+    let (response, ()) = tokio::join!(connection.send(Request::default()), server);
+    drop(connection);
+    theirs.write_all(b"{}").await.unwrap();
+    assert_eq!(read_body(response.unwrap().into_body(), 2).await.unwrap().to_bytes(), "{}");
+    assert_eq!(head(&mut theirs).await, None);
 }

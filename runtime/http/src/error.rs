@@ -1,26 +1,9 @@
-//! The HTTP client for identity providers and webhooks, whose URLs and responses are not trusted.
-//!
-//! It restricts destinations, uses the environment's proxies, and bounds each response.
-
-mod connection;
-mod fetcher;
-#[cfg(test)]
-mod fetcher_tests;
-mod policy;
-mod proxy;
-#[cfg(test)]
-mod proxy_tests;
-mod public_address;
-mod tunnel;
+//! The errors of outbound requests.
 
 use std::io;
 use std::net::IpAddr;
 
 use tollgate_runtime::connect::ConnectError;
-
-pub use self::fetcher::HttpFetcher;
-pub use self::policy::FetchPolicy;
-pub use self::proxy::Proxies;
 
 /// Why a request got no usable response.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +35,7 @@ pub enum FetchError {
     Tls(#[source] io::Error),
     /// The response is invalid or truncated.
     #[error("invalid or incomplete HTTP response: {0}")]
-    Http(#[source] hyper::Error),
+    Http(#[from] hyper::Error),
     /// Anything but 200. Redirects lead where others want, so they are not followed.
     #[error("expected HTTP status 200, found {0}")]
     Status(u16),

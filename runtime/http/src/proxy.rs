@@ -1,7 +1,6 @@
 //! Outbound proxies from the environment: `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, which curl
 //! and most others read.
 
-use std::fmt;
 use std::net::IpAddr;
 
 use base64::Engine as _;
@@ -9,6 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
 use ipnet::IpNet;
 use percent_encoding::percent_decode_str;
+
+use crate::origin::Origin;
 
 /// Servers that `NO_PROXY` may name.
 const EXCEPTIONS_MAX: usize = 1_000;
@@ -30,13 +31,10 @@ pub(super) struct ProxyVar {
 }
 
 /// A forward proxy.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Proxy {
-    pub(super) is_tls: bool,
-    /// An IPv6 address has no brackets.
-    pub(super) host: Box<str>,
-    pub(super) port: u16,
-    /// The value of `Proxy-Authorization`.
+    pub(super) origin: Origin,
+    /// The value of `Proxy-Authorization`. It is marked as sensitive, so `Debug` omits it.
     pub(super) credentials: Option<HeaderValue>,
 }
 
@@ -103,21 +101,7 @@ impl Proxy {
         }
         let credentials = user.map(basic_auth).transpose()?;
         let port = port.unwrap_or(if is_tls { 443 } else { 80 });
-        Ok(Self { is_tls, host: host.into(), port, credentials })
-    }
-}
-
-/// Omits the credentials.
-impl fmt::Display for Proxy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.is_tls { "https" } else { "http" };
-        write!(f, "{scheme}://{}", authority(&self.host, self.port))
-    }
-}
-
-impl fmt::Debug for Proxy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Proxy({self})")
+        Ok(Self { origin: Origin { is_tls, host: host.into(), port }, credentials })
     }
 }
 
@@ -155,11 +139,6 @@ impl NoProxyRule {
         };
         is_host && self.port.is_none_or(|own| own == port)
     }
-}
-
-/// A host and its port, as they stand in a URL.
-pub(super) fn authority(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// The parts of `HOST:PORT`, `HOST` or `[ADDRESS]:PORT`; `None` for an invalid port.

@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use http::Uri;
 
-use super::FetchError;
-use super::public_address::is_public;
+use crate::error::FetchError;
+use crate::public_address::is_public;
 
 /// Where fetches may go. By default: over TLS, to public addresses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
