@@ -2,66 +2,59 @@
 
 use std::borrow::Cow;
 
-use tollgate_core::lenient_name::is_read_as;
-use tollgate_core::query::decode;
+use tollgate_core::cookie::{Cookie, cookies, values_read_as};
+use tollgate_core::query::Syntax;
 
 use crate::Headers;
 
 /// The values of the cookies of this name.
 pub(crate) fn values_of<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<Item = &'a [u8]> {
-    let is_separator = separator_of(headers);
-    let cookies = headers.all("cookie").flat_map(move |line| line.split(is_separator));
-    cookies.filter_map(move |cookie| value(cookie, name))
+    let syntax = syntax_of(headers);
+    let all = headers.all("cookie").flat_map(move |line| cookies(line, syntax));
+    all.filter_map(move |cookie| value(cookie, name))
 }
 
 /// The values of the cookies that some server reads under this name.
 pub(crate) fn read_as<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
-    let is_separator = separator_of(headers);
-    let cookies = headers.all("cookie").flat_map(move |line| line.split(is_separator));
-    cookies.filter_map(move |cookie| {
-        let (sent, value) = cookie.split_at(cookie.iter().position(|byte| *byte == b'=')?);
-        let is_named = is_read_as(&decode(&String::from_utf8_lossy(sent.trim_ascii())), name);
-        is_named.then(|| String::from_utf8_lossy(value[1..].trim_ascii()))
+    let syntax = syntax_of(headers);
+    headers.all("cookie").flat_map(move |line| {
+        // Routing finds a cookie behind a comma, so a limit must not take it for missing.
+        let may_hide = line.contains(&b',') && values_read_as(line, name, syntax).next().is_none();
+        values_read_as(line, name, if may_hide { Syntax::Lenient } else { syntax })
     })
 }
 
 /// The request's cookies in one line, without those of these names. Empty, if there are no others.
 pub(crate) fn without(headers: &Headers<'_>, names: &[&str]) -> Vec<u8> {
-    let is_separator = separator_of(headers);
-    let should_keep = |cookie: &[u8]| {
-        !cookie.trim_ascii().is_empty() && names.iter().all(|name| value(cookie, name).is_none())
-    };
     let mut remaining = Vec::new();
     for line in headers.all("cookie") {
         let mut needs_semicolon = true;
-        for piece in line.split_inclusive(is_separator) {
-            let end = piece.last().copied().filter(|last| is_separator(last));
-            let cookie = &piece[..piece.len() - usize::from(end.is_some())];
-            if should_keep(cookie) {
+        for cookie @ Cookie { text, precedes_comma } in cookies(line, syntax_of(headers)) {
+            let is_named = names.iter().any(|name| value(cookie, name).is_some());
+            if !is_named && !text.trim_ascii().is_empty() {
                 match (remaining.is_empty(), needs_semicolon) {
-                    (true, _) => remaining.extend(cookie.trim_ascii_start()),
-                    (false, true) => remaining.extend([b"; ", cookie.trim_ascii_start()].concat()),
+                    (true, _) => remaining.extend(text.trim_ascii_start()),
+                    (false, true) => remaining.extend([b"; ", text.trim_ascii_start()].concat()),
                     // Text after a comma may belong to the previous value.
-                    (false, false) => remaining.extend([b",", cookie].concat()),
+                    (false, false) => remaining.extend([b",", text].concat()),
                 }
                 needs_semicolon = false;
             }
-            needs_semicolon |= end != Some(b',');
+            needs_semicolon |= !precedes_comma;
         }
     }
     remaining
 }
 
-/// Matches cookie separators. Proxies join `Cookie` lines with commas that the upstream never sees,
-/// so in merged headers a comma separates too and no duplicate is missed.
-fn separator_of(headers: &Headers<'_>) -> impl Fn(&u8) -> bool + Copy + use<> {
-    let is_merged = headers.is_merged();
-    move |byte| *byte == b';' || is_merged && *byte == b','
+/// Proxies join `Cookie` lines with commas that the upstream never sees, so in merged headers a
+/// comma separates too and no duplicate is missed.
+fn syntax_of(headers: &Headers<'_>) -> Syntax {
+    if headers.is_merged() { Syntax::Lenient } else { Syntax::Strict }
 }
 
-/// A cookie's value, if it has this name.
-fn value<'a>(cookie: &'a [u8], name: &str) -> Option<&'a [u8]> {
-    let value = cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"=")?;
+/// A cookie's value without its quotes, if it has this name.
+fn value<'a>(cookie: Cookie<'a>, name: &str) -> Option<&'a [u8]> {
+    let (_, value) = cookie.pair().filter(|(sent, _)| *sent == name.as_bytes())?;
     let quoted = value.strip_prefix(b"\"").and_then(|value| value.strip_suffix(b"\""));
     Some(quoted.unwrap_or(value))
 }
@@ -97,6 +90,17 @@ mod tests {
         assert_eq!(remaining(&["a=1, 2; sid=x"], true), "a=1, 2");
         assert_eq!(remaining(&["a=1,sid=x; b=2"], true), "a=1; b=2");
         assert_eq!(remaining(&["a=1,sid=x; b=2"], false), "a=1,sid=x; b=2");
+    }
+
+    #[test]
+    fn limits_find_cookies_behind_commas() {
+        for (line, counted, credentials) in
+            [("a=1,sid=x", "x", 0), ("sid=x,y", "x,y", 1), ("a=1,sid=y; sid=x", "x", 1)]
+        {
+            let headers = Headers::by_line(vec![("cookie", line.as_bytes())]);
+            assert_eq!(Vec::from_iter(read_as(&headers, "sid")), [counted], "{line}");
+            assert_eq!(values_of(&headers, "sid").count(), credentials, "{line}");
+        }
     }
 
     proptest! {

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use tollgate_core::query::{self, Syntax};
+
 use crate::reasons;
 use crate::{AuthRequest, CredentialError, cookies};
 
@@ -114,7 +116,7 @@ fn parameters<'a, 'n>(
     name: &'n str,
 ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, 'n> {
     let query = request.target.split_once('?').map_or("", |(_, query)| query);
-    let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+    let pairs = query::parameters(query, Syntax::Strict).map(|it| (it.name, it.value));
     let pairs = pairs.filter(|(_, value)| !value.is_empty());
     pairs.filter(|(key, _)| percent_encoding::percent_decode_str(key).eq(name.bytes()))
 }

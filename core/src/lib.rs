@@ -11,6 +11,7 @@ pub mod bill;
 pub mod bucket;
 mod charge;
 pub mod command;
+pub mod cookie;
 pub mod decision;
 pub mod descriptor;
 mod entry;

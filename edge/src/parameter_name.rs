@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use tollgate_core::query::decode;
+use tollgate_core::query::{Syntax, decode, parameters};
 
 /// Encodes the semicolons of a raw parameter if one of them precedes a controlled name. All servers
 /// then read the one value that most read anyway.
@@ -11,8 +11,8 @@ pub(crate) fn escape_semicolons(
     parameter: &str,
     is_controlled: impl Fn(&str) -> bool,
 ) -> Cow<'_, str> {
-    let mut names = parameter.split(';').map(|part| part.split('=').next().unwrap_or_default());
-    if parameter.contains(';') && names.any(|name| is_controlled(&decode(name))) {
+    let mut parts = parameters(parameter, Syntax::Lenient).skip(1);
+    if parameter.contains(';') && parts.any(|part| is_controlled(&decode(part.name))) {
         parameter.replace(';', "%3B").into()
     } else {
         parameter.into()

@@ -8,7 +8,7 @@ use percent_encoding::{
 };
 use tollgate_core::lenient_name::is_read_as;
 use tollgate_core::path::{NormalizedPath, PathOptions, normalize};
-use tollgate_core::query::decode;
+use tollgate_core::query::{self, Parameter, Syntax, decode};
 use tollgate_core::route::PathPattern;
 
 use crate::codes;
@@ -105,8 +105,7 @@ impl Rewrite {
             return Err(RewriteError::Path);
         }
         let mut parameters = Vec::new();
-        for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        for Parameter { name, value, .. } in query::parameters(query, Syntax::Strict) {
             parameters.push((decode(name).into(), piece(value)?));
         }
         let whole = pattern.to_string();
@@ -259,10 +258,8 @@ fn strip_parameters(query: &str, stripped: &[String]) -> Option<String> {
 
 /// The raw parameters whose names are not taken, reading `+` both as a space and literally.
 fn retained(query: &str, is_taken: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
-    query.split('&').filter(move |parameter| {
-        let name = parameter.split('=').next().unwrap_or_default();
-        let is_taken = is_taken(&decode(name)) || is_taken(&decode_path(name));
-        !parameter.is_empty() && !is_taken
+    query::parameters(query, Syntax::Strict).filter_map(move |Parameter { text, name, .. }| {
+        (!is_taken(&decode(name)) && !is_taken(&decode_path(name))).then_some(text)
     })
 }
 

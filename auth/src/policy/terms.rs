@@ -4,7 +4,7 @@
 //! comparison with a user's ID, so only the text that an expression names is replaced.
 
 use tollgate_core::lenient_name::is_read_as;
-use tollgate_core::query::{decode, values_read_as};
+use tollgate_core::query::{Parameter, Syntax, decode, parameters, values_read_as};
 use tollgate_core::route::Spellings;
 
 use super::Policy;
@@ -161,8 +161,7 @@ impl Terms {
         if self.parameters.is_empty() {
             return Vec::new();
         }
-        let rename = |pair: &str| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let rename = |Parameter { name, value, .. }: Parameter<'_>| {
             let name = decode(name);
             let alike = self.parameters.iter().find(|own| is_read_as(&name, own))?;
             let own_name = self.parameters.iter().find(|own| ***own == *name).unwrap_or(alike);
@@ -174,14 +173,16 @@ impl Terms {
             let own_value = recased.map_or(value, |own| own);
             (**own_name != *name || recased.is_some()).then(|| format!("{own_name}={own_value}"))
         };
-        let pairs = || query.split('&').map(|pair| rename(pair).unwrap_or_else(|| pair.to_owned()));
+        let sent = || parameters(query, Syntax::Strict);
+        let pairs =
+            || Vec::from_iter(sent().map(|it| rename(it).unwrap_or_else(|| it.text.into())));
         let mut queries = Vec::new();
-        if query.split('&').any(|pair| rename(pair).is_some()) {
-            queries.push(Vec::from_iter(pairs()).join("&"));
+        if sent().any(|pair| rename(pair).is_some()) {
+            queries.push(pairs().join("&"));
         }
         let is_repeated = |name: &str| values_read_as(query, name).nth(1).is_some();
         if self.reads_first_value && self.parameters.iter().any(|name| is_repeated(name)) {
-            queries.push(Vec::from_iter(pairs().rev()).join("&"));
+            queries.push(Vec::from_iter(pairs().into_iter().rev()).join("&"));
         }
         queries
     }

@@ -9,7 +9,7 @@ use cel::common::types::{
 use cel::common::value::Val;
 use serde_json::Value;
 use tollgate_core::mcp;
-use tollgate_core::query::decode;
+use tollgate_core::query::{Parameter, Syntax, decode, parameters};
 
 use super::binding::Selection;
 use super::cel_env::STEP_BYTES;
@@ -60,8 +60,7 @@ pub(super) fn headers<'a>(headers: &Headers<'a>, selection: &Selection) -> Sized
 pub(super) fn query<'a>(target: &'a str, selection: &Selection) -> SizedValue<'a> {
     let mut lists = MultiMap::default();
     let query = target.split_once('?').map_or("", |(_, query)| query);
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+    for Parameter { name, value, .. } in parameters(query, Syntax::Strict) {
         let name = decode(name);
         if selection.has(&name) {
             lists.add(name, decode(value));

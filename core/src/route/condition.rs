@@ -4,9 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::AnchoredRegex;
-use crate::lenient_name::is_read_as;
-use crate::mcp;
-use crate::query::{decode, values_read_as};
+use crate::query::{Syntax, decode, values, values_read_as};
+use crate::{cookie, mcp};
 
 /// Beside `Accept*`, the headers in which ordinary clients send commas.
 const LIST_HEADERS: [&str; 7] = [
@@ -118,7 +117,7 @@ impl Condition {
     }
 
     pub(super) fn query_fit(&self, query: &str, folds_case: bool) -> Fit {
-        let is_read = query.split('&').nth(PARAMETERS_READ).is_none();
+        let is_read = query.matches('&').count() < PARAMETERS_READ;
         match self.fit(parameter(query, &self.name), values_read_as(query, &self.name), folds_case)
         {
             Fit::Always if !is_read => Fit::Sometimes,
@@ -127,13 +126,21 @@ impl Condition {
     }
 
     pub(super) fn cookie_fit(&self, line: &str, folds_case: bool) -> Fit {
-        let pairs = line.split([';', ',']).filter_map(|pair| pair.split_once('='));
-        let named = pairs.filter(|(name, _)| is_read_as(&decode(name.trim()), &self.name));
-        let values = named.map(|(_, value)| match value.trim() {
-            value if self.value.matches(value) => value.into(),
-            value => decode(value.trim_matches('"')),
+        let sent = cookie::values_read_as(line.as_bytes(), &self.name, Syntax::Lenient);
+        let values = sent.map(|value| match value {
+            Cow::Borrowed(value) if self.value.matches(value.trim()) => value.trim().into(),
+            Cow::Borrowed(value) => decode(value.trim().trim_matches('"')),
+            // Only invalid UTF-8 is copied.
+            copied => copied,
         });
-        self.fit(cookie(line, &self.name).map(Cow::Borrowed), values, folds_case)
+        let first = |syntax| cookie::first(line, &self.name, syntax).map(Cow::Borrowed);
+        match self.fit(first(Syntax::Lenient), values, folds_case) {
+            // Most upstreams read a comma as a part of the value.
+            Fit::Always if line.contains(',') && !self.matches(first(Syntax::Strict)) => {
+                Fit::Sometimes
+            }
+            fit => fit,
+        }
     }
 
     /// Routing reads the `first` value, and an upstream any of `all`.
@@ -169,16 +176,29 @@ pub(super) enum Fit {
 
 /// The first value of a query parameter, decoded.
 pub(super) fn parameter<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
-    query.split('&').find_map(|parameter| {
-        let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        (decode(key) == name).then(|| decode(value))
-    })
+    values(query, name).next().map(decode)
 }
 
-/// The first cookie of a name (RFC 6265 §4.2.1).
+/// The first cookie of a name, in the joined lines that [`HeaderLookup`] returns.
 pub fn cookie<'a>(line: &'a str, name: &str) -> Option<&'a str> {
-    line.split([';', ',']).find_map(|cookie| {
-        let (key, value) = cookie.trim().split_once('=')?;
-        (key == name).then_some(value)
-    })
+    cookie::first(line, name, Syntax::Lenient)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commas_and_quotes_leave_doubt() {
+        let condition = Condition { name: "mode".into(), value: ValueMatch::Exact("demo".into()) };
+        for (line, expected) in [
+            ("a=1,2; mode=demo", Fit::Always),
+            ("a=1,mode=demo", Fit::Sometimes),
+            ("mode=demo,live", Fit::Sometimes),
+            ("mode=\"demo\"", Fit::Sometimes),
+            ("mode=live", Fit::Never),
+        ] {
+            assert_eq!(condition.cookie_fit(line, false), expected, "{line}");
+        }
+    }
 }

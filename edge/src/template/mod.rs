@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use http::StatusCode;
-use tollgate_core::query::decode;
+use tollgate_core::query::{self, decode};
 use tollgate_core::route::PathPattern;
 use tollgate_json::{Json, Pointer};
 
@@ -232,9 +232,7 @@ impl<'a> TemplateVars<'a> {
     /// The values of a query parameter, as the client sent them. A credential has none.
     fn parameters(&self, name: &str) -> impl Iterator<Item = &'a str> {
         let is_stripped = self.stripped.iter().any(|stripped| decode(stripped) == name);
-        let all = self.ctx.path.query.filter(|_| !is_stripped).unwrap_or_default().split('&');
-        let all = all.map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
-        all.filter(move |(key, _)| decode(key) == name).map(|(_, value)| value)
+        query::values(self.ctx.path.query.filter(|_| !is_stripped).unwrap_or_default(), name)
     }
 }
 

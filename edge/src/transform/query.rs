@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use percent_encoding::utf8_percent_encode;
 use tollgate_core::lenient_name::is_read_as;
-use tollgate_core::query::decode;
+use tollgate_core::query::{Parameter, Syntax, decode, parameters};
 
 use crate::parameter_name::escape_semicolons;
 use crate::rewrite::ENCODED;
@@ -61,10 +61,9 @@ impl QueryEdits {
     /// The raw parameters that remain of a query, under their new names.
     fn edit_existing<'a>(&'a self, query: &'a str) -> Vec<Cow<'a, str>> {
         let mut all: Vec<(Cow<'_, str>, Cow<'_, str>)> = Vec::new();
-        for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
-            let name = parameter.split('=').next().unwrap_or_default();
+        for Parameter { text, name, .. } in parameters(query, Syntax::Strict) {
             let is_controlled = |sent: &str| !self.exact_names && self.controls(sent);
-            all.push((decode(name), escape_semicolons(parameter, is_controlled)));
+            all.push((decode(name), escape_semicolons(text, is_controlled)));
         }
         for name in &self.remove {
             all.retain(|(key, _)| !self.matches(key, name));

@@ -12,6 +12,8 @@ use http::HeaderMap;
 use http::header::COOKIE;
 use parking_lot::Mutex;
 use tollgate_admin_api::role::Role;
+use tollgate_core::cookie::{Cookie, cookies};
+use tollgate_core::query::Syntax;
 use tollgate_core::time::Monotonic;
 
 use super::token::Digest;
@@ -144,14 +146,12 @@ impl Table {
 /// The digest of the header with each of our cookies.
 fn presented(headers: &HeaderMap) -> impl Iterator<Item = Digest> {
     let lines = headers.get_all(COOKIE).into_iter();
-    let cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-    let ours = cookies.filter_map(|cookie| {
-        let rest = cookie.trim_ascii().strip_prefix(SESSION_COOKIE.as_bytes())?;
-        rest.splitn(2, |byte| *byte == b'=').nth(1)
-    });
+    let all = lines.flat_map(|line| cookies(line.as_bytes(), Syntax::Strict));
+    let pairs = all.filter_map(Cookie::pair);
+    let ours = pairs.filter(|(name, _)| name.starts_with(SESSION_COOKIE.as_bytes()));
     let header = headers.get(SESSION_HEADER);
     ours.take(COOKIES_MAX)
-        .filter_map(move |cookie| Some(session_digest(cookie, header?.as_bytes())))
+        .filter_map(move |(_, cookie)| Some(session_digest(cookie, header?.as_bytes())))
 }
 
 fn session_digest(cookie: &[u8], header: &[u8]) -> Digest {

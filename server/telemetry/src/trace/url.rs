@@ -1,6 +1,7 @@
 //! The parts of URLs in spans: bounded, and without values that may be secret.
 
 use percent_encoding::percent_decode_str;
+use tollgate_core::query::{Syntax, parameters};
 
 /// Bytes of each part. A full batch of spans thus stays below gRPC's usual 4 MiB.
 const PART_BYTES_MAX: usize = 256;
@@ -32,7 +33,7 @@ pub(super) fn query(query: &str) -> String {
         // Without a value it may be a bare token, with or without Base64's padding.
         None => REDACTED.to_owned(),
     };
-    let parameters = query.split('&').filter(|parameter| !parameter.is_empty());
+    let parameters = parameters(query, Syntax::Strict).map(|parameter| parameter.text);
     bounded(&parameters.take(PART_BYTES_MAX).map(redact).collect::<Vec<_>>().join("&"))
 }
 
