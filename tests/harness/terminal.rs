@@ -21,7 +21,8 @@ use crate::tollgate::ADMIN_SOCKET_VARIABLE;
 use crate::wait::{self, Probe};
 
 /// The programs on `PATH` besides Tollgate. None installs or builds anything.
-const TOOLS: [&str; 8] = ["cat", "cp", "curl", "date", "mkdir", "mktemp", "openssl", "tr"];
+const TOOLS: [&str; 10] =
+    ["cat", "cp", "curl", "date", "mkdir", "mktemp", "openssl", "python3", "sleep", "tr"];
 
 /// The timeout for one command, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,10 +30,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The lines of each command's output that a failure message shows.
 const TAIL_LINES: usize = 20;
 
-/// Kills all children when the test dies, and makes HTTP errors such as 401 fail.
-const PRELUDE: &str = "trap 'kill -s KILL 0' EXIT
-curl() { command curl --fail-with-body \"$@\"; }
-";
+/// Kills all children when the test dies.
+const PRELUDE: &str = "trap 'kill -s KILL 0' EXIT\n";
 
 /// A shell, and all that was started from it. Dropped, all of it is killed.
 #[derive(Debug)]
@@ -79,7 +78,7 @@ impl Terminal {
         Ok(terminal)
     }
 
-    /// Runs a command to its end, and gives what it printed.
+    /// Runs a command to its end, and gives its standard output and then its standard error.
     ///
     /// # Errors
     /// When it fails or does not end in time: with what was printed here so far.
@@ -106,10 +105,10 @@ impl Terminal {
 
     fn submit(&mut self, command: &str, after: &str) -> anyhow::Result<()> {
         self.commands += 1;
-        let [output, ended] =
-            ["printed", "ended"].map(|what| self.file(what, self.commands).display().to_string());
+        let [output, errors, ended] = ["stdout", "stderr", "ended"]
+            .map(|what| self.file(what, self.commands).display().to_string());
         self.write_stdin(&format!(
-            "( set -e\n{command}\n) >{output} 2>&1 </dev/null {after}\necho $? >{ended}\n"
+            "( set -e\n{command}\n) >{output} 2>{errors} </dev/null {after}\necho $? >{ended}\n"
         ))
     }
 
@@ -123,7 +122,13 @@ impl Terminal {
     }
 
     fn output(&self, command: usize) -> String {
-        let output = fs::read(self.file("printed", command)).unwrap_or_default();
+        // Apart, because curl draws its progress into the lines of an output that is no terminal.
+        let read = |stream| fs::read(self.file(stream, command)).unwrap_or_default();
+        let mut output = read("stdout");
+        if !output.ends_with(b"\n") {
+            output.push(b'\n');
+        }
+        output.extend(read("stderr"));
         String::from_utf8_lossy(&output).into_owned()
     }
 
@@ -157,7 +162,9 @@ impl Drop for Terminal {
 
 fn find_tool(tool: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join(tool)).find(|file| file.is_file())
+    // The system's first: a version manager's shim needs programs that the terminal lacks.
+    let dirs = std::iter::once("/usr/bin".into()).chain(std::env::split_paths(&path));
+    dirs.map(|dir| dir.join(tool)).find(|file| file.is_file())
 }
 
 #[cfg(test)]

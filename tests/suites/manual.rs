@@ -24,7 +24,7 @@ const CLUSTER: &str = "cluster:
 
 /// The output of `tollgate check` if it refuses the configuration.
 fn refusal(block: &Block) -> anyhow::Result<Option<String>> {
-    let mut text = block.text.clone();
+    let mut text = block.written_config().unwrap_or(&block.text).to_owned();
     if !text.contains("members:") {
         text = text.replace("cluster:\n", CLUSTER);
     }
@@ -36,7 +36,7 @@ fn refusal(block: &Block) -> anyhow::Result<Option<String>> {
     let printed = [checked.stdout, checked.stderr].concat();
     let printed = String::from_utf8_lossy(&printed);
     // A complete file, used unchanged, must not expose clients' quotas.
-    let is_whole = block.text.starts_with("# tollgate.yaml");
+    let is_whole = block.text.starts_with("# tollgate.yaml") || block.written_config().is_some();
     let is_open = is_whole && printed.contains(OPEN_LISTENER);
     let is_refused = !checked.status.success() || is_open;
     Ok(is_refused.then(|| format!("{}: {printed}", block.at)))
@@ -48,6 +48,7 @@ fn every_documented_configuration_loads() -> anyhow::Result<()> {
     for block in blocks::pages()?.iter().flat_map(|page| &page.blocks) {
         match block.kind {
             Kind::Configuration | Kind::LimitFile => refused.extend(refusal(block)?),
+            Kind::Commands if block.written_config().is_some() => refused.extend(refusal(block)?),
             Kind::Unknown => refused.push(format!("{}: nothing tests this block", block.at)),
             // A running node loads the edits in the next test.
             Kind::Edit | Kind::Commands | Kind::Skipped => {}
@@ -74,12 +75,9 @@ async fn every_documented_command_works() -> anyhow::Result<()> {
             let earlier = pages.iter().find(|other| other.path == *path);
             earlier.with_context(|| format!("there is no {}", path.display()))
         });
-        let mut reader = PageRunner::new(&peers);
-        for block in earlier.transpose()?.into_iter().chain([page]).flat_map(|page| &page.blocks) {
-            if let Err(error) = reader.run_block(block).await {
-                failed.push(format!("{}: {error:#}", block.at));
-                break;
-            }
+        let blocks = earlier.transpose()?.into_iter().chain([page]).flat_map(|page| &page.blocks);
+        if let Err(error) = PageRunner::new(&peers).run(blocks).await {
+            failed.push(format!("{error:#}"));
         }
     }
     ensure!(failed.is_empty(), "{}", failed.join("\n"));

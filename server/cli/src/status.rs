@@ -65,11 +65,12 @@ impl StatusArgs {
     pub(super) fn run(&self) -> CliResult {
         let status = if self.wait {
             let is_ready = |status: &Status| status.ready;
-            let response = self.reach.session()?.wait_for(TARGET, self.timeout, is_ready)?;
+            let response =
+                self.reach.with_probe(true).session()?.wait_for(TARGET, self.timeout, is_ready)?;
             self.reach.print(&response, names, text)?;
             response.read()?
         } else {
-            self.reach.show(self.watch, TARGET, names, text)?
+            self.reach.with_probe(self.exit_code).show(self.watch, TARGET, names, text)?
         };
         Ok(if self.exit_code && !status.ready { Exit::Unhealthy } else { Exit::Success })
     }

@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 /// Precedes a block that cannot run on one machine, and gives the reason.
 const NOT_RUN: &str = "<!-- not run: ";
 
+/// Precedes the output of the script before it.
+const OUTPUT: &str = "<!-- output -->";
+
 /// Names the page whose examples come before this page's.
 const CONTINUES: &str = "<!-- continues: ";
 
@@ -24,6 +27,8 @@ pub(super) struct Block {
     pub(super) at: String,
     pub(super) text: String,
     pub(super) kind: Kind,
+    /// The output that the page shows for a script.
+    output: String,
 }
 
 /// A block's purpose.
@@ -83,7 +88,7 @@ pub(super) fn pages() -> anyhow::Result<Vec<Page>> {
 fn read(path: &Path, source: &str) -> Page {
     let marker = source.lines().find_map(|line| line.strip_prefix(CONTINUES)?.strip_suffix(" -->"));
     let continues = marker.map(|name| path.with_file_name(name));
-    let (mut blocks, mut lines, mut before) = (Vec::new(), (1..).zip(source.lines()), "");
+    let (mut blocks, mut lines, mut before) = (Vec::<Block>::new(), (1..).zip(source.lines()), "");
     while let Some((number, line)) = lines.next() {
         if let Some(language) = line.trim_start().strip_prefix("```") {
             let indent = line.len() - line.trim_start().len();
@@ -91,9 +96,13 @@ fn read(path: &Path, source: &str) -> Page {
             let text: String = inside
                 .flat_map(|(_, line)| [line.get(indent..).unwrap_or_default(), "\n"])
                 .collect();
+            if let (OUTPUT, Some(script)) = (before, blocks.last_mut()) {
+                script.output.clone_from(&text);
+            }
             let is_run = !before.starts_with(NOT_RUN);
             let kind = if is_run { Kind::new(language, &text) } else { Kind::Skipped };
-            blocks.push(Block { at: format!("{}:{number}", path.display()), text, kind });
+            let at = format!("{}:{number}", path.display());
+            blocks.push(Block { at, text, kind, output: String::new() });
         }
         before = line.trim_start();
     }
@@ -101,10 +110,17 @@ fn read(path: &Path, source: &str) -> Page {
 }
 
 impl Block {
+    /// The `tollgate.yaml` that a script writes.
+    pub(super) fn written_config(&self) -> Option<&str> {
+        let (_, rest) = self.text.split_once("cat > tollgate.yaml <<'EOF'\n")?;
+        Some(rest.split_once("EOF\n")?.0)
+    }
+
     /// The commands to run: those behind `$`, or the whole block as a script.
     pub(super) fn commands(&self) -> Vec<Command<'_>> {
         if !self.text.starts_with("$ ") {
-            return vec![Command { text: self.text.trim_end().to_owned(), expected: Vec::new() }];
+            let expected = self.output.lines().collect();
+            return vec![Command { text: self.text.trim_end().to_owned(), expected }];
         }
         let mut commands = Vec::<Command<'_>>::new();
         for line in self.text.lines() {

@@ -5,6 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use tollgate_tests::held_port::HeldPort;
 
+/// Python's server takes its port without a host.
+const STAND_IN: &str = "http.server 3000";
+
 /// The real address of each documented port.
 pub(super) struct Ports {
     used: BTreeMap<u16, SocketAddr>,
@@ -40,7 +43,12 @@ impl Ports {
             }
             rest = next;
         }
-        Ok(rewritten + rest)
+        rewritten.push_str(rest);
+        if rewritten.contains(STAND_IN) {
+            let port = self.mapped(3000)?.port();
+            rewritten = rewritten.replace(STAND_IN, &format!("http.server {port}"));
+        }
+        Ok(rewritten)
     }
 
     fn mapped(&mut self, port: u16) -> anyhow::Result<SocketAddr> {

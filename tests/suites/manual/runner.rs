@@ -1,5 +1,7 @@
 //! Runs a documentation page from top to bottom: writes its configuration, runs its commands, and
 //! substitutes printed values for placeholders. Addresses are mapped to free local ports.
+//!
+//! Commands get no wait, retry or flag that the page does not print.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,7 +51,7 @@ pub(super) struct PageRunner<'a> {
     file: String,
     /// The page's earlier files, by name, for examples with several processes.
     earlier: BTreeMap<String, Map<String, Value>>,
-    /// Ends with a new configuration, and when the page starts a node.
+    /// Ends with a new configuration, and when the page starts another node.
     session: Option<Session>,
 }
 
@@ -59,6 +61,9 @@ struct Session {
     /// Placeholders in commands, and their values.
     substitutions: BTreeMap<&'static str, String>,
     ports: Ports,
+    has_node: bool,
+    /// The edits of the running node's file.
+    edits: u64,
     dir: TempDir,
 }
 
@@ -73,11 +78,23 @@ impl<'a> PageRunner<'a> {
         }
     }
 
-    /// Does what a reader does with a block.
-    pub(super) async fn run_block(&mut self, block: &Block) -> anyhow::Result<()> {
+    /// Does what a reader does with these blocks.
+    pub(super) async fn run(mut self, blocks: impl Iterator<Item = &Block>) -> anyhow::Result<()> {
+        let mut at = "";
+        for block in blocks {
+            at = &block.at;
+            self.run_block(block).await.context(at.to_owned())?;
+        }
+        self.verify_edits().await.context(at.to_owned())
+    }
+
+    async fn run_block(&mut self, block: &Block) -> anyhow::Result<()> {
+        if matches!(block.kind, Kind::Configuration | Kind::Edit) {
+            self.verify_edits().await?;
+        }
         match block.kind {
             Kind::Configuration => self.replace(&block.text),
-            Kind::Edit => self.edit(&block.text).await,
+            Kind::Edit => self.edit(&block.text),
             Kind::Commands => self.run_commands(block).await,
             Kind::LimitFile | Kind::Skipped | Kind::Unknown => Ok(()),
         }
@@ -93,14 +110,19 @@ impl<'a> PageRunner<'a> {
         Ok(())
     }
 
-    /// Replaces sections, and waits until the node has loaded them.
-    async fn edit(&mut self, text: &str) -> anyhow::Result<()> {
+    /// Replaces sections.
+    fn edit(&mut self, text: &str) -> anyhow::Result<()> {
         let session = self.session.as_mut().context("no node runs that could reload")?;
         self.config.extend(sections(text)?);
-        let before = session.loaded_config().await?;
-        session.write_config(self.deps, &self.config, &self.file)?;
+        session.edits += 1;
+        session.write_config(self.deps, &self.config, &self.file)
+    }
+
+    /// Checks that the node has accepted each edit. The commands that rely on it have already run.
+    async fn verify_edits(&mut self) -> anyhow::Result<()> {
+        let Some(session) = self.session.as_mut().filter(|it| it.edits > 0) else { return Ok(()) };
         wait::until("the reload", TIMEOUT, async || match session.loaded_config().await {
-            Ok(now) if now["hash"] != before["hash"] => Probe::Ready(()),
+            Ok(now) if now["loads_ok"].as_u64() > Some(session.edits) => Probe::Ready(()),
             other => Probe::NotYet(format!("{other:?}")),
         })
         .await
@@ -108,26 +130,37 @@ impl<'a> PageRunner<'a> {
 
     async fn run_commands(&mut self, block: &Block) -> anyhow::Result<()> {
         let starts_node = block.text.contains(SERVE);
-        let session = match self.session.take().filter(|_| !starts_node) {
+        let session = match self.session.take().filter(|it| !(starts_node && it.has_node)) {
             Some(session) => self.session.insert(session),
             None => {
                 let mut session = Session::open(self.deps, &self.config, &self.file)?;
                 for (file, sections) in &self.earlier {
                     session.write_config(self.deps, sections, file)?;
                 }
-                if !starts_node {
-                    session.serve(&format!("{SERVE} --config {}", self.file)).await?;
-                }
                 self.session.insert(session)
             }
         };
-        for command in block.commands() {
+        // Some pages are about a node that already runs.
+        let calls_node = block.text.contains("tollgate ");
+        if calls_node && !starts_node && !session.has_node {
+            session.terminal.start(&format!("{SERVE} --config {}", self.file))?;
+        }
+        session.has_node |= calls_node;
+        let mut commands = block.commands();
+        // A node in the foreground keeps its terminal, so the reader takes another for the next block.
+        let foreground = commands.pop_if(|it| it.text.starts_with(SERVE) && !it.text.contains('&'));
+        for mut command in commands {
+            if block.written_config().is_some() {
+                // The default port may be taken.
+                let listeners = "listeners:\n  admin: {address: \":6070\"}\n";
+                command.text = command.text.replace("listeners:\n", listeners);
+            }
             let printed = session.run(&command).await?;
             if let Some(line) = command.first_missing(&printed) {
                 bail!("`{}` does not print `{line}` but\n{printed}", command.text);
             }
         }
-        Ok(())
+        foreground.map_or(Ok(()), |serve| session.terminal.start(&serve.text))
     }
 }
 
@@ -144,6 +177,8 @@ impl Session {
             terminal: Terminal::open(dir.path())?,
             substitutions: BTreeMap::from([("$TOKEN", token)]),
             ports: Ports::new(deps.upstream.address()),
+            has_node: false,
+            edits: 0,
             dir,
         };
         session.write_config(deps, sections, file)?;
@@ -169,24 +204,13 @@ impl Session {
         Ok(status["config"].clone())
     }
 
-    /// Starts a node as in a terminal of its own, and waits until it is ready.
-    async fn serve(&mut self, command: &str) -> anyhow::Result<String> {
-        self.terminal.start(command)?;
-        self.terminal.run("tollgate status --wait --timeout 15s").await
-    }
-
     async fn run(&mut self, command: &Command<'_>) -> anyhow::Result<String> {
         let mut text = self.ports.remap(&command.text)?;
         for (written, actual) in &self.substitutions {
             text = text.replace(written, actual);
         }
-        if text.starts_with(SERVE) {
-            return self.serve(&text).await;
-        }
-        if !command.expected.is_empty() {
-            // The page shows the response, so an error status is no failure.
-            text = text.replace("curl ", "command curl --no-progress-meter ");
-        }
+        let is_unchecked = command.expected.is_empty() && !text.starts_with("curl -f");
+        ensure!(!(text.starts_with("curl ") && is_unchecked), "`{text}` needs `-f` or its output");
         let printed = self.terminal.run(&text).await?;
         for line in printed.lines() {
             let first = line.split(' ').next().unwrap_or_default();

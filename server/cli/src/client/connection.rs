@@ -1,5 +1,6 @@
 //! Resolves flags and variables to a node's endpoint and credentials.
 
+use std::cell::Cell;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,7 +38,8 @@ pub(super) struct ConnectionArgs {
     /// `$TOLLGATE_ENDPOINT`, else the admin socket]
     ///
     /// A call times out after 30 s, or after 5 s without a connection. The token and certificate
-    /// flags are usage errors with a socket.
+    /// flags are usage errors with a socket. A command waits up to 3 s for its node to listen, and
+    /// up to 10 s for it to start; `status --exit-code` does not.
     #[arg(long, global = true, value_name = "URL")]
     pub(super) endpoint: Option<String>,
     /// File with your admin token, for HTTP and HTTPS endpoints [default: `$TOLLGATE_TOKEN_FILE`]
@@ -56,6 +58,9 @@ pub(super) struct ConnectionArgs {
     /// Private key of the client certificate, in PEM [default: `$TOLLGATE_CLIENT_KEY`]
     #[arg(long, global = true, value_name = "FILE")]
     client_key: Option<PathBuf>,
+    /// Whether the command reports an absent node at once.
+    #[arg(skip)]
+    pub(super) is_probe: bool,
 }
 
 /// How to connect to a node.
@@ -65,6 +70,8 @@ pub(super) struct ConnectionConfig {
     pub(super) token: Option<Token>,
     /// Present for https.
     pub(super) tls: Option<Arc<ClientConfig>>,
+    /// Whether the next request waits for a node that is starting. Only the first one does.
+    pub(super) awaits_start: Cell<bool>,
 }
 
 impl ConnectionConfig {
@@ -73,7 +80,7 @@ impl ConnectionConfig {
         let endpoint = Endpoint::parse(url).map_err(|message| usage(&message, next::OWN_HELP))?;
         let token = token::read(token_file).map_err(|message| usage(&message, next::OWN_HELP))?;
         let tls = tls(Some(ca), None, &endpoint, |_| None)?;
-        Ok(Self { endpoint, token: Some(token), tls: Some(tls) })
+        Ok(Self { endpoint, token: Some(token), tls: Some(tls), awaits_start: false.into() })
     }
 }
 
@@ -87,6 +94,7 @@ impl ConnectionArgs {
         let file =
             |flag: &Option<PathBuf>, name| flag.clone().or_else(|| value(name).map(PathBuf::from));
         let endpoint = self.resolve_endpoint(value(ENDPOINT))?;
+        let awaits_start = Cell::new(!self.is_probe);
         match &endpoint {
             Endpoint::Socket(_) => {
                 if let Some(flag) = self.tcp_only_flag() {
@@ -96,7 +104,7 @@ impl ConnectionArgs {
                     );
                     return Err(usage(&message, next::OWN_HELP));
                 }
-                Ok(ConnectionConfig { endpoint, token: None, tls: None })
+                Ok(ConnectionConfig { endpoint, token: None, tls: None, awaits_start })
             }
             Endpoint::Tcp(origin) => {
                 let token = file(&self.token_file, TOKEN_FILE);
@@ -114,7 +122,7 @@ impl ConnectionArgs {
                 };
                 let roots = file(&self.ca_cert, CA_CERT);
                 let tls = origin.is_tls.then(|| tls(roots, pair, &endpoint, value)).transpose()?;
-                Ok(ConnectionConfig { endpoint, token, tls })
+                Ok(ConnectionConfig { endpoint, token, tls, awaits_start })
             }
         }
     }

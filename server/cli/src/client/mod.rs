@@ -54,6 +54,13 @@ pub(super) struct AdminClient {
 }
 
 impl AdminClient {
+    /// A client that, as a probe, does not wait for a node that is starting.
+    pub(super) fn with_probe(&self, is_probe: bool) -> Self {
+        let mut client = self.clone();
+        client.flags.is_probe = is_probe;
+        client
+    }
+
     /// Whether a flag selects the node.
     pub(super) const fn names_node(&self) -> bool {
         self.flags.socket.is_some() || self.flags.endpoint.is_some()

@@ -87,7 +87,13 @@ fn https_trusts_only_given_cas() {
     ] {
         let (url, server) = serve_once_tls(dir.path(), wants_certificate);
         let (endpoint, tls) = (Endpoint::parse(&url).unwrap(), tls_of(dir.path(), roots));
-        let mut node = Session::new(ConnectionConfig { endpoint, token: None, tls }).unwrap();
+        let mut node = Session::new(ConnectionConfig {
+            endpoint,
+            token: None,
+            tls,
+            awaits_start: false.into(),
+        })
+        .unwrap();
         let response = node.send(Method::GET, "/v1/x", "");
         server.join().unwrap();
         let exit = response.as_ref().err().map(CliError::exit);
@@ -100,6 +106,7 @@ fn get(url: &str, target: &str) -> Result<JsonOutput, CliError> {
         endpoint: Endpoint::parse(url).unwrap(),
         token: None,
         tls: None,
+        awaits_start: false.into(),
     })?
     .send(Method::GET, target, "")
 }
@@ -111,8 +118,12 @@ fn tcp_request_carries_the_token() {
     let file = dir.path().join("token");
     std::fs::write(&file, "secret").unwrap();
     let token = Some(token::read(&file).unwrap());
-    let connection =
-        ConnectionConfig { endpoint: Endpoint::parse(&url).unwrap(), token, tls: None };
+    let connection = ConnectionConfig {
+        endpoint: Endpoint::parse(&url).unwrap(),
+        token,
+        tls: None,
+        awaits_start: false.into(),
+    };
     let response = Session::new(connection).unwrap().send(Method::GET, "/v1/x", "").unwrap();
     assert_eq!(response.read::<u8>().unwrap(), 7);
     let received = server.join().unwrap().to_lowercase();
