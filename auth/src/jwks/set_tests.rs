@@ -311,7 +311,7 @@ fn pem_keys_and_certificates_parse() {
 /// J2.
 #[test]
 fn public_key_is_refused_as_secret() {
-    let pair = KeyPair::generate().unwrap();
+    let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let text = pair.public_key_pem();
     for text in [text.clone(), format!(" \n{text}"), p256("a").1.to_string()] {
         assert_eq!(KeySet::from_secret(text.as_bytes()).unwrap_err(), KeySetError::NoSecret);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 /// A new P-256 key: what signs with it, and its JWK.
 pub(crate) fn p256(kid: &str) -> (KeyPair, Value) {
-    let pair = KeyPair::generate().unwrap();
+    let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let (x, y) = pair.public_key_raw()[1..].split_at(32);
     let (x, y) = (URL_SAFE_NO_PAD.encode(x), URL_SAFE_NO_PAD.encode(y));
     let jwk = json!({"kty": "EC", "crv": "P-256", "kid": kid, "x": x, "y": y});

@@ -165,7 +165,7 @@ fn answer(challenge: &AcmeChallenge) -> Option<Challenge> {
     let digest = digest::digest(&digest::SHA256, key_authorization.as_bytes());
     let mut params = rcgen::CertificateParams::new([host.clone()]).ok()?;
     params.custom_extensions.push(rcgen::CustomExtension::new_acme_identifier(digest.as_ref()));
-    let key = rcgen::KeyPair::generate().ok()?;
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).ok()?;
     let certificate = params.self_signed(&key).ok()?.der().clone();
     Some(Challenge::TlsAlpn { host, certificate, key: key.serialize_der() })
 }

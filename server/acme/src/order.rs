@@ -68,7 +68,8 @@ impl Ca<'_> {
         };
         let order =
             created.map_err(|error| Failure::of_hosts("order a certificate", &error, &hosts))?;
-        let key = rcgen::KeyPair::generate().map_err(Failure::local)?;
+        let key =
+            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(Failure::local)?;
         Ok(AcmeOrder {
             url: order.url().to_owned(),
             issuer: issuer(self.acme),
