@@ -1,8 +1,10 @@
-//! The admin API types shared by server and CLI: responses, roles, bounds and the socket.
+//! The admin API as server and CLI share it: operations, responses, roles, bounds and the socket.
 
 pub mod denial_reason;
+pub mod endpoint;
 pub mod keys;
 pub mod networks;
+pub mod op;
 pub mod openapi;
 pub mod placeholder;
 pub mod query;

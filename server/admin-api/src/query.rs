@@ -2,6 +2,15 @@
 
 use tollgate_core::key::Key;
 
+/// The default page size.
+pub const ROWS_DEFAULT: usize = 100;
+
+/// The default length of a top list.
+pub const TOP_ROWS_DEFAULT: usize = 20;
+
+/// Rows of one page or top list.
+pub const ROWS_MAX: usize = 1_000;
+
 /// The most rows in a page of counters or reservations. Nothing keeps those in order, so each page
 /// scans all of them. At this size, a scan of a million costs less than the page's rows.
 pub const SCANNED_ROWS_MAX: usize = 20_000;
@@ -17,6 +26,19 @@ pub fn encode(value: &str) -> String {
         }
     }
     text
+}
+
+/// Decodes a query's name or value; `None` if an escape or its UTF-8 is invalid.
+pub(crate) fn decode(text: &str) -> Option<String> {
+    let text = text.replace('+', " ");
+    let mut parts = text.split('%');
+    let mut bytes = Vec::from(parts.next()?);
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok()
 }
 
 /// A key as 32 hexadecimal digits.

@@ -11,6 +11,8 @@ use http::{HeaderValue, Response};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use tokio::sync::{Semaphore, mpsc};
+use tollgate_admin_api::endpoint::Operation as _;
+use tollgate_admin_api::op;
 use tollgate_raft::backup::Source;
 use tollgate_raft::snapshot::lower_priority;
 use tollgate_registry::access::Actor;
@@ -20,7 +22,6 @@ use tonic::body::Body;
 use crate::codes;
 use crate::error::{ApiError, ApiResult};
 use crate::events::{self, log};
-use crate::request::Query;
 use crate::status::LocalNode;
 
 /// The size of a part of the response, and the parts that may wait for the caller.
@@ -38,7 +39,7 @@ pub(crate) async fn stream(
     who: &Actor,
     query: &str,
 ) -> ApiResult<Response<Body>> {
-    Query::parse(query, &[])?;
+    op::Backup::parse("", query, b"")?;
     let permit = Arc::clone(turn).try_acquire_owned().map_err(|_| busy())?;
     let now = node.decider.clock().wall();
     let source = begin(node).await?;

@@ -2,24 +2,15 @@
 
 use std::net::SocketAddr;
 
-use serde::Deserialize;
+use tollgate_admin_api::op::LinkRequest;
 use tollgate_admin_api::role::Role;
 use tollgate_admin_api::view::DashboardLink;
 use tollgate_registry::access::{AccessControl, Actor, LINK_TTL};
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Write, parse_body};
+use crate::request::Write;
 use crate::status::ListenerRegistry;
-
-/// The body of `POST /v1/dashboard/links`.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "DashboardLinkRequest"))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct LinkRequest {
-    /// The role of the dashboard session. Default: `viewer`.
-    role: Option<Role>,
-}
 
 /// Makes a link for the admin socket's user `uid`, and returns its URL.
 pub(crate) fn url(
@@ -41,7 +32,7 @@ pub(crate) fn create(
     access: &AccessControl,
     listeners: &ListenerRegistry,
     Write { actor, dry_run }: Write<'_>,
-    body: &[u8],
+    request: LinkRequest,
 ) -> ApiResult<DashboardLink> {
     // A session cannot be listed or revoked, so it must not outlive a token that made it.
     let &Actor::Socket { uid } = actor else {
@@ -49,7 +40,6 @@ pub(crate) fn create(
             admin token, open `/dashboard/` on the admin listener";
         return Err(ApiError::forbidden(message));
     };
-    let request: LinkRequest = parse_body(body, "the optional field `role`")?;
     let role = request.role.unwrap_or(Role::Viewer);
     if role == Role::Billing {
         let message =

@@ -1,5 +1,6 @@
 //! The admin API's error type and its conversions.
 
+use tollgate_admin_api::endpoint::InvalidRequestError;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_raft::node::WriteError;
 use tollgate_registry::{BlockError, KeyError};
@@ -65,6 +66,12 @@ impl ApiError {
 impl From<ApiError> for DecisionApiError {
     fn from(ApiError { code, message }: ApiError) -> Self {
         Self::Admin { code, message }
+    }
+}
+
+impl From<InvalidRequestError> for ApiError {
+    fn from(InvalidRequestError(message): InvalidRequestError) -> Self {
+        Self::bad_request(message)
     }
 }
 

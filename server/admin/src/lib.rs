@@ -1,8 +1,8 @@
 //! The admin API: what operators see and do.
 //!
-//! [`listener`] authenticates a call and checks its role against the table in `endpoints`.
+//! [`listener`] authenticates a call and checks its role against the operation's declaration.
 //! `api::json` or `grpc` then passes it to the module of its resource, which depends on neither.
-//! The response types are in `tollgate-admin-api`.
+//! The declarations and the response types are in `tollgate-admin-api`.
 
 mod acme;
 mod activity;

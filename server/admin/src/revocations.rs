@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{RevocationChanged, RevocationRow, Revocations};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_core::time_range::TimeRange;
@@ -14,7 +14,7 @@ use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format::rfc3339;
 
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, Write};
+use crate::request::{Call, Handle, Write};
 use crate::{codes, warnings};
 
 /// Bytes of an issuer, a `jti` or a `sub`.
@@ -23,24 +23,6 @@ const TEXT_BYTES_MAX: usize = 1_024;
 /// The length of a revocation's ID.
 const ID_DIGITS: usize = 64;
 
-/// The body of `POST /v1/revocations`. Set either `token` or `user`.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RevocationRequest"))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RevokeRequest {
-    /// The issuer (`iss`). Required.
-    pub(crate) issuer: String,
-    /// Revokes the JWT with this `jti`.
-    pub(crate) token: String,
-    /// Revokes all JWTs with this `sub`.
-    pub(crate) user: String,
-    /// Revokes only JWTs issued before this Unix time, in seconds. Only with `user`. Default: now.
-    pub(crate) issued_before: Option<u64>,
-    /// Time until the revocation is deleted. It should cover the remaining lifetime of the JWTs.
-    /// Default: 0, which means never.
-    pub(crate) expires_seconds: u64,
-}
-
 /// Lists and changes revocations. The decider has the configured issuers.
 #[derive(Clone, Copy)]
 pub(crate) struct RevocationHandler<'a> {
@@ -48,19 +30,18 @@ pub(crate) struct RevocationHandler<'a> {
     pub(crate) registry: &'a Registry,
 }
 
-impl RevocationHandler<'_> {
-    /// One page of matching revocations.
-    pub(crate) fn list(&self, query: &str) -> ApiResult<Revocations> {
-        let query = Query::parse(query, &["issuer", "token", "user", "limit", "after"])?;
-        let after = query.text("after");
+/// One page of matching revocations.
+impl Handle<op::ListRevocations> for RevocationHandler<'_> {
+    async fn handle(self, op: op::ListRevocations, _: &Call) -> ApiResult<Revocations> {
+        let after = op.after.as_deref();
         let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
         if let Some(after) = after.filter(|after| !is_id(after)) {
             let message =
                 format!("`after` must be {ID_DIGITS} hexadecimal digits, found `{after}`");
             return Err(ApiError::bad_request(message));
         }
-        let count = query.page_size()?;
-        let (issuer, token, user) = (query.text("issuer"), query.text("token"), query.text("user"));
+        let count = op.limit;
+        let (issuer, token, user) = (op.issuer.as_deref(), op.token.as_deref(), op.user.as_deref());
         let is_match = |revoked: &RevocationRecord| {
             let (its_token, its_user) = match &revoked.subject {
                 Subject::Token(token) => (Some(token.as_str()), None),
@@ -79,12 +60,12 @@ impl RevocationHandler<'_> {
         let (revocations, warnings) = (found.iter().map(row).collect(), Vec::from_iter(warning));
         Ok(Revocations { revocations, is_cut, next, warnings })
     }
+}
 
-    pub(crate) async fn create(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        request: RevokeRequest,
-    ) -> ApiResult<RevocationChanged> {
+impl Handle<op::Revoke> for RevocationHandler<'_> {
+    async fn handle(self, op: op::Revoke, call: &Call) -> ApiResult<RevocationChanged> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let request = op.body;
         let TimeRange { earliest: now, latest } = self.decider.ledger().time_range();
         let seconds = latest.as_nanos() / NANOS_PER_SECOND;
         // Tokens issued in the current second are revoked too.
@@ -118,12 +99,12 @@ impl RevocationHandler<'_> {
         }
         Ok(RevocationChanged { revocation: row(&revoked), dry_run, warnings })
     }
+}
 
-    pub(crate) async fn delete(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        id: &str,
-    ) -> ApiResult<RevocationChanged> {
+impl Handle<op::Unrevoke> for RevocationHandler<'_> {
+    async fn handle(self, op: op::Unrevoke, call: &Call) -> ApiResult<RevocationChanged> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let id = &op.id;
         let not_found = || {
             let message = format!(
                 "unknown revocation `{id}`; to remove an entry of `authorization.revoked`, edit \

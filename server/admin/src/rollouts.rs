@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use tollgate_admin_api::op::{self, RolloutChange, RolloutRequest};
 use tollgate_admin_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::traffic::{Change, IntervalStats, Plan, VersionStats, Weight};
 use tollgate_edge::EdgeRollout;
@@ -13,91 +13,50 @@ use tollgate_telemetry::time_format::{self, rfc3339};
 
 use crate::codes;
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, Write, parse_body};
+use crate::request::{Call, Handle, Write};
 
 /// Bytes of a reason.
 const REASON_BYTES_MAX: usize = 256;
 
-/// The body of `POST /v1/rollouts/NAME`.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RolloutRequest {
-    /// The change to make.
-    pub(crate) change: RolloutChange,
-    /// The new version's share of requests: 0 to 100, with at most two decimals. Required with
-    /// `set_weight`, and rejected with other changes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) weight_percent: Option<f64>,
-    /// A reason for the audit event, at most 256 bytes. Default: empty.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) reason: String,
+const fn past_tense(change: RolloutChange) -> &'static str {
+    match change {
+        RolloutChange::Start => "started",
+        RolloutChange::Pause => "paused",
+        RolloutChange::Resume => "resumed",
+        RolloutChange::Promote | RolloutChange::PromoteFully => "promoted",
+        RolloutChange::Abort => "aborted",
+        RolloutChange::SetWeight => "weight set",
+    }
 }
 
-/// An operator's change to a rollout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum RolloutChange {
-    /// Starts the rollout.
-    Start,
-    /// Keeps the current weight, regardless of the statistics.
-    Pause,
-    /// Resumes a paused rollout.
-    Resume,
-    /// Advances one step, regardless of the statistics.
-    Promote,
-    /// Sends all requests to the new version.
-    PromoteFully,
-    /// Rolls back: sends no requests to the new version.
-    Abort,
-    /// Sets the new version's share to `weight_percent`, and pauses.
-    SetWeight,
-}
-
-impl RolloutChange {
-    const fn past_tense(self) -> &'static str {
-        match self {
-            Self::Start => "started",
-            Self::Pause => "paused",
-            Self::Resume => "resumed",
-            Self::Promote | Self::PromoteFully => "promoted",
-            Self::Abort => "aborted",
-            Self::SetWeight => "weight set",
+fn to_command(request: &RolloutRequest) -> ApiResult<RolloutCommand> {
+    let weight = match (request.change, request.weight_percent) {
+        (RolloutChange::SetWeight, Some(percent)) => Weight::from_percent(percent),
+        (RolloutChange::SetWeight, None) => {
+            return Err(ApiError::bad_request("`set_weight` requires `weight_percent`"));
         }
-    }
-}
-
-impl RolloutRequest {
-    fn to_command(&self) -> ApiResult<RolloutCommand> {
-        let weight = match (self.change, self.weight_percent) {
-            (RolloutChange::SetWeight, Some(percent)) => Weight::from_percent(percent),
-            (RolloutChange::SetWeight, None) => {
-                return Err(ApiError::bad_request("`set_weight` requires `weight_percent`"));
-            }
-            (_, Some(_)) => {
-                let message = "`weight_percent` requires the change `set_weight`";
-                return Err(ApiError::bad_request(message));
-            }
-            _ => Some(Weight::NONE),
-        };
-        let weight = weight.ok_or_else(|| {
-            ApiError::bad_request(format!(
-                "`weight_percent` must be a number from 0 to 100 with at most two decimals, found \
-                 {}",
-                self.weight_percent.unwrap_or_default()
-            ))
-        })?;
-        Ok(match self.change {
-            RolloutChange::Start => RolloutCommand::Start,
-            RolloutChange::Pause => RolloutCommand::Change(Change::Pause),
-            RolloutChange::Resume => RolloutCommand::Change(Change::Resume),
-            RolloutChange::Promote => RolloutCommand::Change(Change::Promote),
-            RolloutChange::PromoteFully => RolloutCommand::Change(Change::PromoteFully),
-            RolloutChange::Abort => RolloutCommand::Change(Change::Abort),
-            RolloutChange::SetWeight => RolloutCommand::Change(Change::SetWeight(weight)),
-        })
-    }
+        (_, Some(_)) => {
+            let message = "`weight_percent` requires the change `set_weight`";
+            return Err(ApiError::bad_request(message));
+        }
+        _ => Some(Weight::NONE),
+    };
+    let weight = weight.ok_or_else(|| {
+        ApiError::bad_request(format!(
+            "`weight_percent` must be a number from 0 to 100 with at most two decimals, found \
+             {}",
+            request.weight_percent.unwrap_or_default()
+        ))
+    })?;
+    Ok(match request.change {
+        RolloutChange::Start => RolloutCommand::Start,
+        RolloutChange::Pause => RolloutCommand::Change(Change::Pause),
+        RolloutChange::Resume => RolloutCommand::Change(Change::Resume),
+        RolloutChange::Promote => RolloutCommand::Change(Change::Promote),
+        RolloutChange::PromoteFully => RolloutCommand::Change(Change::PromoteFully),
+        RolloutChange::Abort => RolloutCommand::Change(Change::Abort),
+        RolloutChange::SetWeight => RolloutCommand::Change(Change::SetWeight(weight)),
+    })
 }
 
 impl From<ChangeError> for ApiError {
@@ -118,10 +77,58 @@ pub(crate) struct RolloutHandler<'a> {
     pub(crate) registry: &'a Registry,
 }
 
+impl Handle<op::ListRollouts> for RolloutHandler<'_> {
+    async fn handle(self, op: op::ListRollouts, _: &Call) -> ApiResult<Rollouts> {
+        let mut rollouts = self.all()?;
+        if let Some(name) = op.name {
+            rollouts.retain(|one| one.name == name);
+            if rollouts.is_empty() {
+                return Err(ChangeError::Unknown(name).into());
+            }
+        }
+        Ok(Rollouts { rollouts })
+    }
+}
+
+/// Changes a rollout, or previews the change.
+impl Handle<op::ChangeRollout> for RolloutHandler<'_> {
+    async fn handle(self, op: op::ChangeRollout, call: &Call) -> ApiResult<RolloutChanged> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let op::ChangeRollout { name, body: request, .. } = &op;
+        self.require_rollouts()?;
+        if request.reason.len() > REASON_BYTES_MAX {
+            let message = format!(
+                "`reason` must be at most {REASON_BYTES_MAX} bytes, found {}",
+                request.reason.len()
+            );
+            return Err(ApiError::bad_request(message));
+        }
+        let done = past_tense(request.change);
+        let reason = match &*request.reason {
+            "" => format!("{done} by {}", actor.describe()),
+            reason => format!("{done} by {}: {reason}", actor.describe()),
+        };
+        let (command, now) = (to_command(request)?, self.decider.clock().wall());
+        let registry = self.registry;
+        let active = self.decider.snapshot();
+        let configured = &active.authorization.rollouts;
+        let planned = command.preview(registry, configured, name, &reason, now)?;
+        if dry_run {
+            return Ok(RolloutChanged { rollout: self.row(&planned.1), dry_run });
+        }
+        let applied = command.apply(registry, configured, name, &reason, now);
+        let unknown = || audit_change(audit::write_unknown, actor, planned.0.as_ref(), &planned.1);
+        let (before, after) = audit::track(applied, ChangeError::is_in_doubt, unknown).await?;
+        if before.as_ref() != Some(&after) {
+            audit_change(audit::write, actor, before.as_ref(), &after);
+        }
+        Ok(RolloutChanged { rollout: self.row(&after), dry_run })
+    }
+}
+
 impl RolloutHandler<'_> {
-    /// All rollouts, or one.
-    pub(crate) fn list(&self, query: &str) -> ApiResult<Rollouts> {
-        let query = Query::parse(query, &["name"])?;
+    /// All rollouts, by name.
+    pub(crate) fn all(&self) -> ApiResult<Vec<RolloutRow>> {
         let active = self.decider.active();
         let configured = &active.authorization.rollouts;
         self.require_rollouts()?;
@@ -137,52 +144,7 @@ impl RolloutHandler<'_> {
         let idle = configured.iter().filter(is_idle).map(idle);
         let mut rollouts: Vec<_> = started.iter().map(|one| self.row(one)).chain(idle).collect();
         rollouts.sort_by(|one, other| one.name.cmp(&other.name));
-        if let Some(name) = query.text("name") {
-            rollouts.retain(|one| one.name == name);
-            if rollouts.is_empty() {
-                return Err(ChangeError::Unknown(name.to_owned()).into());
-            }
-        }
-        Ok(Rollouts { rollouts })
-    }
-
-    /// Changes a rollout, or previews the change.
-    pub(crate) async fn change(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        name: &str,
-        body: &[u8],
-    ) -> ApiResult<RolloutChanged> {
-        let what = "the fields `change`, `weight_percent` and `reason`";
-        let request: RolloutRequest = parse_body(body, what)?;
-        self.require_rollouts()?;
-        if request.reason.len() > REASON_BYTES_MAX {
-            let message = format!(
-                "`reason` must be at most {REASON_BYTES_MAX} bytes, found {}",
-                request.reason.len()
-            );
-            return Err(ApiError::bad_request(message));
-        }
-        let done = request.change.past_tense();
-        let reason = match &*request.reason {
-            "" => format!("{done} by {}", actor.describe()),
-            reason => format!("{done} by {}: {reason}", actor.describe()),
-        };
-        let (command, now) = (request.to_command()?, self.decider.clock().wall());
-        let registry = self.registry;
-        let active = self.decider.snapshot();
-        let configured = &active.authorization.rollouts;
-        let planned = command.preview(registry, configured, name, &reason, now)?;
-        if dry_run {
-            return Ok(RolloutChanged { rollout: self.row(&planned.1), dry_run });
-        }
-        let applied = command.apply(registry, configured, name, &reason, now);
-        let unknown = || audit_change(audit::write_unknown, actor, planned.0.as_ref(), &planned.1);
-        let (before, after) = audit::track(applied, ChangeError::is_in_doubt, unknown).await?;
-        if before.as_ref() != Some(&after) {
-            audit_change(audit::write, actor, before.as_ref(), &after);
-        }
-        Ok(RolloutChanged { rollout: self.row(&after), dry_run })
+        Ok(rollouts)
     }
 
     /// A standalone edge knows only what its own traffic needs.

@@ -2,134 +2,93 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer};
+use tollgate_admin_api::op;
 use tollgate_admin_api::role::{Permission, Role};
-#[cfg(test)]
-use tollgate_admin_api::tokens::TTL_MAX;
 use tollgate_admin_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use tollgate_registry::access::{
-    AccessControl, Actor, Caller, TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec,
+    AccessControl, Actor, TTL_DEFAULT, TokenChangeError, TokenRecord, TokenSpec,
 };
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_service::decision_api::json::Object;
 use tollgate_telemetry::time_format;
 
 use crate::codes;
 use crate::error::{ApiError, ApiResult};
 use crate::events::{self, log};
-use crate::request::Write;
-
-/// The body of `POST /v1/tokens`.
-#[derive(Debug, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "TokenRequest"))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct CreateTokenRequest {
-    /// The token's name: 1 to 64 letters, digits or characters of `._-@/:`.
-    #[cfg_attr(test, schemars(regex(pattern = "^[A-Za-z0-9._@/:-]{1,64}$")))]
-    name: String,
-    /// The admin role. Omit it or send null for a caller of the decision API.
-    #[serde(default)]
-    role: Option<Role>,
-    /// Permissions in addition to those of the role.
-    #[serde(default)]
-    permissions: Vec<Permission>,
-    /// Time until the token expires. Default: 90 days. Null means never.
-    #[serde(default, deserialize_with = "present")]
-    #[cfg_attr(test, schemars(range(min = 1, max = TTL_MAX.as_secs())))]
-    expires_seconds: Option<Option<u64>>,
-}
-
-/// Distinguishes null from absent.
-fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Option<u64>>, D::Error> {
-    Option::deserialize(from).map(Some)
-}
-
-impl CreateTokenRequest {
-    fn into_spec(self) -> TokenSpec {
-        let ttl = self.expires_seconds.map(|seconds| seconds.map(Duration::from_secs));
-        TokenSpec {
-            name: self.name,
-            role: self.role,
-            permissions: self.permissions.into_iter().collect(),
-            ttl: ttl.unwrap_or(Some(TTL_DEFAULT)),
-        }
-    }
-}
+use crate::request::{Call, Handle, Write};
 
 /// The caller's identity.
-pub(crate) fn whoami(caller: &Caller) -> Whoami {
-    Whoami {
-        who: caller.actor.to_string(),
-        role: caller.role.map(|role| role.name().to_owned()),
-        permissions: caller.permissions.iter().map(|one| one.name().to_owned()).collect(),
+impl Handle<op::Whoami> for &AccessControl {
+    async fn handle(self, _: op::Whoami, call: &Call) -> ApiResult<Whoami> {
+        Ok(Whoami {
+            who: call.caller.actor.to_string(),
+            role: call.caller.role.map(|role| role.name().to_owned()),
+            permissions: call.caller.permissions.iter().map(|one| one.name().to_owned()).collect(),
+        })
     }
 }
 
 /// All tokens, without their secrets.
-pub(crate) fn list(access: &AccessControl) -> Tokens {
-    let now = access.now();
-    let tokens = access.tokens().iter().map(|record| row(record, now)).collect();
-    Tokens { tokens, end_with_node: !access.persists_tokens() }
+impl Handle<op::ListTokens> for &AccessControl {
+    async fn handle(self, _: op::ListTokens, _: &Call) -> ApiResult<Tokens> {
+        let now = self.now();
+        let tokens = self.tokens().iter().map(|record| row(record, now)).collect();
+        Ok(Tokens { tokens, end_with_node: !self.persists_tokens() })
+    }
 }
 
-/// Creates the token in `body`, or previews it.
-pub(crate) async fn create(
-    access: &AccessControl,
-    Write { actor, dry_run }: Write<'_>,
-    body: &[u8],
-) -> ApiResult<TokenCreated> {
-    let Object(request): Object<CreateTokenRequest> =
-        serde_json::from_slice(body).map_err(|error| {
-            ApiError::bad_request(format!(
-                "invalid request body: {error}; the body accepts the fields `name`, `role`, \
-                 `permissions` and `expires_seconds`"
-            ))
-        })?;
-    let (spec, end_with_node) = (request.into_spec(), !access.persists_tokens());
-    if dry_run {
-        let record = access.plan_token(&spec)?;
-        // The real token will get another ID.
-        let created = TokenRow { id: String::new(), ..row(&record, access.now()) };
-        return Ok(TokenCreated { made: created, token: None, end_with_node, dry_run });
+/// Creates a token, or previews it.
+impl Handle<op::CreateToken> for &AccessControl {
+    async fn handle(self, op: op::CreateToken, call: &Call) -> ApiResult<TokenCreated> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let op::CreateTokenRequest { name, role, permissions, expires_seconds } = op.body;
+        let ttl = expires_seconds.map_or(Some(TTL_DEFAULT), |it| it.map(Duration::from_secs));
+        let spec = TokenSpec { name, role, permissions: permissions.into_iter().collect(), ttl };
+        let end_with_node = !self.persists_tokens();
+        if dry_run {
+            let record = self.plan_token(&spec)?;
+            // The real token will get another ID.
+            let created = TokenRow { id: String::new(), ..row(&record, self.now()) };
+            return Ok(TokenCreated { made: created, token: None, end_with_node, dry_run });
+        }
+        let (token, record) = self.create_token(&spec)?;
+        audit_token(actor, Action::TokenCreated, &record, NOTHING, &describe(&record));
+        // A member's token is valid here already. Without a leader, other members get it later.
+        if let Err(error) = self.publish_tokens().await
+            && !self.replicates_tokens()
+        {
+            self.revoke_token(&record.id)?;
+            audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
+            return Err(error.into());
+        }
+        let token = Some(token.reveal().to_owned());
+        Ok(TokenCreated { made: row(&record, self.now()), token, end_with_node, dry_run })
     }
-    let (token, record) = access.create_token(&spec)?;
-    audit_token(actor, Action::TokenCreated, &record, NOTHING, &describe(&record));
-    // A member's token is valid here already. Without a leader, other members get it later.
-    if let Err(error) = access.publish_tokens().await
-        && !access.replicates_tokens()
-    {
-        access.revoke_token(&record.id)?;
-        audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
-        return Err(error.into());
-    }
-    let token = Some(token.reveal().to_owned());
-    Ok(TokenCreated { made: row(&record, access.now()), token, end_with_node, dry_run })
 }
 
 /// Revokes a token, or previews that.
-pub(crate) async fn revoke(
-    access: &AccessControl,
-    Write { actor, dry_run }: Write<'_>,
-    id: &str,
-) -> ApiResult<Revoked> {
-    if dry_run {
-        return Ok(Revoked { revoked: row(&access.token(id)?, access.now()), dry_run });
+impl Handle<op::RevokeToken> for &AccessControl {
+    async fn handle(self, op: op::RevokeToken, call: &Call) -> ApiResult<Revoked> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let id = &op.id;
+        if dry_run {
+            return Ok(Revoked { revoked: row(&self.token(id)?, self.now()), dry_run });
+        }
+        let record = self.revoke_token(id)?;
+        audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
+        self.publish_tokens().await.map_err(|error| {
+            let risk = match self.replicates_tokens() {
+                true => "other members may accept it, and a restart may undo the revocation",
+                false => "a restart would undo the revocation",
+            };
+            let message = format!(
+                "admin token `{id}` is revoked on this node, but {risk}; repeat the command until \
+                 it succeeds or the token is unknown: {error}"
+            );
+            ApiError::new(codes::NOT_SHARED, message)
+        })?;
+        Ok(Revoked { revoked: row(&record, self.now()), dry_run })
     }
-    let record = access.revoke_token(id)?;
-    audit_token(actor, Action::TokenRevoked, &record, &describe(&record), NOTHING);
-    access.publish_tokens().await.map_err(|error| {
-        let risk = match access.replicates_tokens() {
-            true => "other members may accept it, and a restart may undo the revocation",
-            false => "a restart would undo the revocation",
-        };
-        let message = format!(
-            "admin token `{id}` is revoked on this node, but {risk}; repeat the command until \
-             it succeeds or the token is unknown: {error}"
-        );
-        ApiError::new(codes::NOT_SHARED, message)
-    })?;
-    Ok(Revoked { revoked: row(&record, access.now()), dry_run })
 }
 
 fn audit_token(who: &Actor, action: Action, record: &TokenRecord, before: &str, after: &str) {

@@ -1,6 +1,7 @@
 //! `tollgate acme`: the certificate of `tls.acme`.
 
 use clap::{Args, Subcommand};
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::AcmeRetried;
 
 use super::client::AdminClient;
@@ -47,7 +48,7 @@ enum AcmeCommand {
 impl AcmeArgs {
     pub(super) fn run(&self) -> CliResult {
         let AcmeCommand::Retry { dry_run } = self.command;
-        let response = self.reach.post(&format!("/v1/acme/retry?dry_run={dry_run}"), "")?;
+        let response = self.reach.call(&op::RetryAcme { dry_run })?;
         self.reach.print(&response, |it: &AcmeRetried| it.hosts.clone(), retried_text)?;
         Ok(Exit::Success)
     }

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use serde_json::json;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::role::{Permission, Role};
 use tollgate_admin_api::tokens::{InvalidName, TTL_MAX, is_valid_name};
 use tollgate_admin_api::view::{Revoked, TokenCreated, TokenRow, Tokens, Whoami};
@@ -178,7 +177,7 @@ impl AdminArgs {
         match &self.command {
             AdminCommand::Whoami => {
                 let who = |whoami: &Whoami| vec![whoami.who.clone()];
-                client.print(&client.get("/v1/whoami")?, who, whoami_text)?;
+                client.print(&client.call(&op::Whoami {})?, who, whoami_text)?;
             }
             AdminCommand::Token { command } => self.token(command)?,
         }
@@ -190,7 +189,7 @@ impl AdminArgs {
         match command {
             TokenCommand::List => {
                 let ids = |all: &Tokens| all.tokens.iter().map(|row| row.id.clone()).collect();
-                let body = client.get("/v1/tokens")?;
+                let body = client.call(&op::ListTokens {})?;
                 client.print(&body, ids, list)?;
                 if body.read().is_ok_and(|all: Tokens| all.end_with_node && !all.tokens.is_empty())
                 {
@@ -199,14 +198,13 @@ impl AdminArgs {
                 Ok(())
             }
             TokenCommand::Create { name, role, permissions, expires, dry_run } => {
-                let request = json!({
-                    "name": name,
-                    "role": role.role(),
-                    "permissions": permissions,
-                    "expires_seconds": expires.0.map(|ttl| ttl.as_secs()),
-                });
-                let target = format!("/v1/tokens?dry_run={dry_run}");
-                let body = client.post(&target, &request.to_string())?;
+                let body = op::CreateTokenRequest {
+                    name: name.clone(),
+                    role: role.role(),
+                    permissions: permissions.clone(),
+                    expires_seconds: Some(expires.0.map(|ttl| ttl.as_secs())),
+                };
+                let body = client.call(&op::CreateToken { dry_run: *dry_run, body })?;
                 // Print the token rather than its name: it cannot be retrieved later.
                 let token = |created: &TokenCreated| created.token.iter().cloned().collect();
                 client.print(&body, token, created_text)?;
@@ -219,9 +217,9 @@ impl AdminArgs {
                 let change = format!("permanently revoke admin token `{id}`");
                 let command_line = format!("tollgate admin token revoke {}", sanitize(id));
                 let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
-                let target = format!("/v1/tokens/{}?dry_run={dry_run}", encode(id));
+                let op = op::RevokeToken { id: id.clone(), dry_run };
                 let ids = |revoked: &Revoked| vec![revoked.revoked.id.clone()];
-                client.print(&client.delete(&target)?, ids, revoked_text)
+                client.print(&client.call(&op)?, ids, revoked_text)
             }
         }
     }

@@ -1,8 +1,7 @@
 //! `tollgate canary`: progressive rollouts.
 
 use clap::{Args, Subcommand};
-use serde_json::json;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op::{self, RolloutChange};
 use tollgate_admin_api::view::{RolloutChanged, RolloutRow, Rollouts, VersionView};
 use tollgate_core::text::counted;
 
@@ -116,7 +115,7 @@ enum CanaryCommand {
 }
 
 /// The arguments of every change.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct ChangeArgs {
     /// Name of the rollout in the configuration
     name: String,
@@ -132,35 +131,31 @@ impl CanaryArgs {
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             CanaryCommand::Status { name, watch } => {
-                let query = name.as_ref().map(|name| format!("?name={}", encode(name)));
-                let target = format!("/v1/rollouts{}", query.unwrap_or_default());
                 let names =
                     |all: &Rollouts| all.rollouts.iter().map(|row| row.name.clone()).collect();
-                self.reach.show(*watch, &target, names, list)?;
+                self.reach.show(*watch, &op::ListRollouts { name: name.clone() }, names, list)?;
                 Ok(Exit::Success)
             }
-            CanaryCommand::Start(change) => self.change(change, "start", None),
-            CanaryCommand::Pause(change) => self.change(change, "pause", None),
-            CanaryCommand::Resume(change) => self.change(change, "resume", None),
-            CanaryCommand::Promote { change, full: false } => self.change(change, "promote", None),
-            CanaryCommand::Promote { change, full: true } => {
-                self.change(change, "promote_fully", None)
+            CanaryCommand::Start(change) => self.change(change, RolloutChange::Start, None),
+            CanaryCommand::Pause(change) => self.change(change, RolloutChange::Pause, None),
+            CanaryCommand::Resume(change) => self.change(change, RolloutChange::Resume, None),
+            CanaryCommand::Promote { change, full: false } => {
+                self.change(change, RolloutChange::Promote, None)
             }
-            CanaryCommand::Abort(change) => self.change(change, "abort", None),
+            CanaryCommand::Promote { change, full: true } => {
+                self.change(change, RolloutChange::PromoteFully, None)
+            }
+            CanaryCommand::Abort(change) => self.change(change, RolloutChange::Abort, None),
             CanaryCommand::SetWeight { change, weight } => {
-                self.change(change, "set_weight", Some(*weight))
+                self.change(change, RolloutChange::SetWeight, Some(*weight))
             }
         }
     }
 
-    fn change(&self, change: &ChangeArgs, what: &str, weight: Option<f64>) -> CliResult {
-        let ChangeArgs { name, reason, dry_run } = change;
-        let mut body = json!({"change": what, "reason": reason});
-        if let Some(weight) = weight {
-            body["weight_percent"] = weight.into();
-        }
-        let target = format!("/v1/rollouts/{}?dry_run={dry_run}", encode(name));
-        let response = self.reach.post(&target, &body.to_string())?;
+    fn change(&self, args: &ChangeArgs, change: RolloutChange, weight: Option<f64>) -> CliResult {
+        let ChangeArgs { name, reason, dry_run } = args.clone();
+        let body = op::RolloutRequest { change, weight_percent: weight, reason };
+        let response = self.reach.call(&op::ChangeRollout { name, dry_run, body })?;
         let names = |changed: &RolloutChanged| vec![changed.rollout.name.clone()];
         self.reach.print(&response, names, changed_text)?;
         Ok(Exit::Success)

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::Dependencies;
 use tollgate_config::stranded::Finding;
 use tollgate_config::{
@@ -92,7 +93,7 @@ pub(super) fn run(
     let output = node.output;
     let mut results = check(files, ratelimit::Options::default(), inspect_host);
     if is_live || node.names_node() {
-        let stored = node.get("/v1/dependencies")?.read()?;
+        let stored = node.call(&op::Dependencies {})?.read()?;
         for (path, result) in &mut results {
             if let Ok(summary) = result
                 && let Some(report) = find_stranded(&path.display().to_string(), summary, &stored)

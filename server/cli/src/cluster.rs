@@ -6,19 +6,16 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use http::StatusCode;
-use serde_json::{Value, json};
+use tollgate_admin_api::op::{self, ClusterRequest};
 use tollgate_admin_api::view::{ClusterChanged, ClusterView, GroupView};
 use tollgate_core::text::counted;
 
-use super::client::{AdminClient, Watch};
+use super::client::{AdminClient, Reply, Watch};
 use super::cluster_status::{is_degraded, text};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
-use super::output::{JsonOutput, Style, print_err, sanitize};
-
-const TARGET: &str = "/v1/cluster";
-const TARGET_HASHED: &str = "/v1/cluster?hashes=true";
+use super::output::{Style, print_err, sanitize};
 
 /// The interval between checks of a removal.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -180,36 +177,37 @@ impl ClusterArgs {
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             ClusterCommand::Status { exit_code, fail_on_degraded, hashes, watch } => {
-                let target = if *hashes { TARGET_HASHED } else { TARGET };
-                let view = self.reach.show(*watch, target, names, text)?;
+                let view =
+                    self.reach.show(*watch, &op::Cluster { hashes: *hashes }, names, text)?;
                 let fails = *exit_code && !view.is_whole || *fail_on_degraded && is_degraded(&view);
                 return Ok(if fails { Exit::Unhealthy } else { Exit::Success });
             }
             ClusterCommand::Add { name, dry_run } => {
-                let view: ClusterView = self.reach.get(TARGET)?.read()?;
+                let view = self.reach.call(&op::Cluster { hashes: false })?.read()?;
                 let (verbs, what) = match view.members.iter().any(|it| it.name == *name) {
                     true => {
                         (["Cancelled", "Would cancel"], format!("the removal of member {name}"))
                     }
                     false => (["Invited", "Would invite"], format!("{name} to join the cluster")),
                 };
-                self.change(&json!({ "add": name }), *dry_run, verbs, &what)?;
+                self.change(ClusterRequest::Add(name.clone()), *dry_run, verbs, &what)?;
             }
             ClusterCommand::Remove { name, consent } => {
                 let change = format!("remove member `{name}` from the cluster");
                 let command_line = format!("tollgate cluster remove {}", sanitize(name));
                 let dry_run = consent.confirm(&change, name, &command_line)? == RunMode::DryRun;
                 let what = format!("member {name}");
-                let changed = self.post(&json!({ "remove": name }), dry_run)?;
+                let body = ClusterRequest::Remove(name.clone());
+                let changed = self.reach.call(&op::ChangeCluster { dry_run, body })?;
                 if !dry_run {
                     self.wait_until_removed(name)?;
                 }
                 self.confirm(&changed, if dry_run { "Would remove" } else { "Removed" }, &what)?;
             }
             ClusterCommand::Transfer { group, name, dry_run } => {
-                let change = json!({ "transfer": { "group": group, "to": name } });
+                let change = ClusterRequest::Transfer { group: *group, to: name.clone() };
                 let what = format!("leadership of Raft group {group} to member {name}");
-                self.change(&change, *dry_run, ["Transferred", "Would transfer"], &what)?;
+                self.change(change, *dry_run, ["Transferred", "Would transfer"], &what)?;
             }
             ClusterCommand::Snapshot { folder: dir, dry_run } => {
                 let absolute = std::path::absolute(dir);
@@ -219,12 +217,8 @@ impl ClusterArgs {
                     CliError::new(Cause::Usage, message, next::OWN_HELP)
                 })?;
                 let what = format!("a snapshot to {}", absolute.display());
-                self.change(
-                    &json!({ "snapshot": absolute }),
-                    *dry_run,
-                    ["Saved", "Would save"],
-                    &what,
-                )?;
+                let change = ClusterRequest::Snapshot(absolute);
+                self.change(change, *dry_run, ["Saved", "Would save"], &what)?;
             }
         }
         Ok(Exit::Success)
@@ -233,17 +227,14 @@ impl ClusterArgs {
     /// `verbs` start the confirmation of the change and of its dry run; `what` follows them.
     fn change(
         &self,
-        change: &Value,
+        body: ClusterRequest,
         dry_run: bool,
         verbs: [&str; 2],
         what: &str,
     ) -> Result<(), CliError> {
         let [done, would] = verbs;
-        self.confirm(&self.post(change, dry_run)?, if dry_run { would } else { done }, what)
-    }
-
-    fn post(&self, change: &Value, dry_run: bool) -> Result<JsonOutput, CliError> {
-        self.reach.post(&format!("{TARGET}?dry_run={dry_run}"), &change.to_string())
+        let changed = self.reach.call(&op::ChangeCluster { dry_run, body })?;
+        self.confirm(&changed, if dry_run { would } else { done }, what)
     }
 
     /// Waits while a member hands its replicas over, because its process must not stop before.
@@ -253,7 +244,7 @@ impl ClusterArgs {
         let mut idle_polls = 0;
         // The node may learn of the removal a moment after its leader.
         for polls in 0.. {
-            let view: ClusterView = self.reach.get(TARGET)?.read()?;
+            let view = self.reach.call(&op::Cluster { hashes: false })?.read()?;
             let member = view.members.iter().find(|member| member.name == name);
             let is_gone =
                 view.node == name && view.troubles.iter().any(|it| it.contains("was removed"));
@@ -301,8 +292,13 @@ impl ClusterArgs {
         Ok(())
     }
 
-    fn confirm(&self, changed: &JsonOutput, verb: &str, what: &str) -> Result<(), CliError> {
-        super::output::print_warnings(&changed.read::<ClusterChanged>()?.warnings);
+    fn confirm(
+        &self,
+        changed: &Reply<ClusterChanged>,
+        verb: &str,
+        what: &str,
+    ) -> Result<(), CliError> {
+        super::output::print_warnings(&changed.read()?.warnings);
         let summary = format!("{verb} {what}");
         let text = |changed: &ClusterChanged, _: &Style| changed_text(&summary, changed);
         self.reach.print(changed, |one: &ClusterChanged| vec![one.name.clone()], text)

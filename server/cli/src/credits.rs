@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::CreditsChanged;
 use tollgate_core::text::counted;
 
@@ -53,7 +53,7 @@ enum CreditsCommand {
     Remove(Change),
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct Change {
     /// Name of a limit with `window: never`
     limit: String,
@@ -77,18 +77,19 @@ struct Change {
 impl CreditsArgs {
     pub(super) fn run(&self) -> CliResult {
         let (Change { limit, amount, client, values, id, dry_run }, sign) = match &self.command {
-            CreditsCommand::Add(change) => (change, 1),
-            CreditsCommand::Remove(change) => (change, -1),
+            CreditsCommand::Add(change) => (change.clone(), 1),
+            CreditsCommand::Remove(change) => (change.clone(), -1),
         };
         let (given, mut values) = (values, BTreeMap::new());
-        if let Some((key, _)) = given.iter().find(|(key, it)| values.insert(key, it).is_some()) {
+        let is_repeated =
+            |(key, it): &&(String, String)| values.insert(key.clone(), it.clone()).is_some();
+        if let Some((key, _)) = given.iter().find(is_repeated) {
             let message = format!("`--value {}` is given twice; remove one", sanitize(key));
             return Err(CliError::new(Cause::Usage, message, next::OWN_HELP));
         }
-        let body = json!({"limit": limit, "client": client, "values": values, "amount": sign * amount, "id": id});
-        let response =
-            self.reach.post(&format!("/v1/credits?dry_run={dry_run}"), &body.to_string())?;
-        print_warnings(&response.read::<CreditsChanged>()?.warnings);
+        let body = op::CreditsRequest { limit, client, values, amount: sign * amount, id };
+        let response = self.reach.call(&op::ChangeCredits { dry_run, body })?;
+        print_warnings(&response.read()?.warnings);
         self.reach.print(&response, |it: &CreditsChanged| vec![it.key.clone()], text)?;
         Ok(Exit::Success)
     }

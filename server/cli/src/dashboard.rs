@@ -1,6 +1,7 @@
 //! `tollgate dashboard`: a link that opens the dashboard once.
 
 use clap::Args;
+use tollgate_admin_api::op;
 use tollgate_admin_api::role::Role;
 use tollgate_admin_api::view::DashboardLink;
 
@@ -35,8 +36,8 @@ pub(super) struct DashboardArgs {
 
 impl DashboardArgs {
     pub(super) fn run(&self) -> CliResult {
-        let body = serde_json::json!({ "role": self.role }).to_string();
-        let link = self.reach.post("/v1/dashboard/links", &body)?;
+        let body = op::LinkRequest { role: Some(self.role) };
+        let link = self.reach.call(&op::CreateDashboardLink { dry_run: false, body })?;
         // A terminal's wrapping keeps a link in one piece; ours would not.
         self.reach.print_unwrapped(
             &link,

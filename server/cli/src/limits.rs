@@ -1,7 +1,7 @@
 //! `tollgate limits`: a running node's configured limits.
 
 use clap::{Args, Subcommand};
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{LimitRow, Limits};
 use tollgate_core::limit::{Algorithm, NAMED_DOMAIN};
 
@@ -69,17 +69,16 @@ impl LimitsArgs {
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             LimitsCommand::List { domain } => {
-                let target =
-                    format!("/v1/limits?domain={}", encode(domain.as_deref().unwrap_or_default()));
-                let body = self.reach.get(&target)?;
-                print_warnings(&body.read::<Limits>()?.warnings);
+                let body =
+                    self.reach.call(&op::ListLimits { domain: domain.clone(), path: None })?;
+                print_warnings(&body.read()?.warnings);
                 let table = |limits: &Limits, style: &Style| list(limits, domain.as_deref(), style);
                 self.reach.print(&body, names, table)?;
             }
             LimitsCommand::Show { path } => {
-                let target = format!("/v1/limits?path={}", encode(&self.full_path(path)?));
-                let body = self.reach.get(&target)?;
-                if body.read::<Limits>()?.limits.is_empty() {
+                let op = op::ListLimits { domain: None, path: Some(self.full_path(path)?) };
+                let body = self.reach.call(&op)?;
+                if body.read()?.limits.is_empty() {
                     let message = format!("unknown limit `{}`", sanitize(path));
                     return Err(CliError::new(Cause::Other, message, next::LIMITS));
                 }
@@ -97,7 +96,8 @@ impl LimitsArgs {
         if name.contains('.') {
             return Ok(name.to_owned());
         }
-        let named: Limits = self.reach.get(&format!("/v1/limits?domain={NAMED_DOMAIN}"))?.read()?;
+        let op = op::ListLimits { domain: Some(NAMED_DOMAIN.to_owned()), path: None };
+        let named = self.reach.call(&op)?.read()?;
         let found = named.limits.into_iter().find(|limit| limit_name(&limit.path) == name);
         Ok(found.map_or_else(|| name.to_owned(), |limit| limit.path))
     }

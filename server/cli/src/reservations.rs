@@ -4,18 +4,16 @@ use std::net::{AddrParseError, IpAddr};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use http::Method;
-use serde_json::json;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::text::counted;
 
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Reply, Watch, rows};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::output::{Cell, JsonOutput, Style, Table, cell, countdown, counter_label, sanitize};
+use super::output::{Cell, Style, Table, cell, countdown, counter_label, sanitize};
 
 const AFTER_HELP: &str = "\
 Reserved hits are unavailable to other requests. Look for reservations if a
@@ -143,18 +141,16 @@ impl ReservationsArgs {
     pub(super) fn run(&self) -> CliResult {
         match &self.command {
             ReservationsCommand::List { text, which: filter, limit, after, watch } => {
-                let lasts =
-                    filter.lasts.map(|_| filter.ttl_seconds().to_string()).unwrap_or_default();
-                let target = format!(
-                    "/v1/reservations?contains={}&key={}&address={}&lasts_seconds={lasts}",
-                    encode(&text.join(" ")),
-                    filter.key(),
-                    encode(&filter.address()),
-                );
-                let request =
-                    ListRequest::paged(target, "reservations", *limit, after.as_deref()).scanned();
+                let op = op::ListReservations {
+                    contains: Some(text.join(" ")),
+                    key: filter.key.clone(),
+                    address: Some(filter.address()),
+                    lasts_seconds: filter.ttl_seconds() as usize,
+                    after: after.clone(),
+                    limit: rows(*limit),
+                };
                 let names = |page: &Reservations| ids(&page.reservations);
-                self.reach.list(*watch, &request, names, list)?;
+                self.reach.list(*watch, &op, "", names, list)?;
             }
             ReservationsCommand::Release { ids, contains, which: filter, consent } => {
                 self.release(ids, contains.as_deref().unwrap_or_default(), filter, *consent)?;
@@ -180,18 +176,17 @@ impl ReservationsArgs {
             ids => format!("tollgate reservations release {}", sanitize(&ids.join(" "))),
         };
         let dry_run = consent.confirm(&change, word, &command_line)? == RunMode::DryRun;
-        let body = json!({
-            "ids": named,
-            "contains": contains,
-            "key": filter.key(),
-            "address": filter.address(),
-            "lasts_seconds": filter.ttl_seconds(),
-        });
-        let target = format!("/v1/reservations/release?dry_run={dry_run}");
+        let body = op::ReleaseRequest {
+            ids: named.to_vec(),
+            contains: contains.to_owned(),
+            key: filter.key().to_owned(),
+            address: filter.address(),
+            lasts_seconds: filter.ttl_seconds(),
+        };
         let names = |all: &ReservationsReleased| ids(&all.released);
-        let response = self.release_all(&target, &body.to_string())?;
+        let response = self.release_all(&op::ReleaseReservations { dry_run, body })?;
         self.reach.print(&response, names, released)?;
-        match (response.read::<ReservationsReleased>()?.more, dry_run) {
+        match (response.read()?.more, dry_run) {
             (true, true) => {
                 self.reach.print_more("more reservations match and would also be released")
             }
@@ -203,16 +198,19 @@ impl ReservationsArgs {
     }
 
     /// Repeats the call until nothing matches, since each releases only a part.
-    fn release_all(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
+    fn release_all(
+        &self,
+        op: &op::ReleaseReservations,
+    ) -> Result<Reply<ReservationsReleased>, CliError> {
         let mut node = self.reach.session()?;
-        let first = node.send(Method::POST, target, body)?;
-        let mut all = match first.read::<ReservationsReleased>() {
+        let first = node.call(op)?;
+        let mut all = match first.read() {
             Ok(all) if all.more && !all.dry_run => all,
             // Leave parse errors to the output step.
             _ => return Ok(first),
         };
         for _ in 1..CALLS_MAX {
-            let part: ReservationsReleased = node.send(Method::POST, target, body)?.read()?;
+            let part: ReservationsReleased = node.call(op)?.read()?;
             all.more = part.more;
             let is_last = !part.more || part.released.is_empty();
             all.released.extend(part.released);
@@ -220,7 +218,7 @@ impl ReservationsArgs {
                 break;
             }
         }
-        JsonOutput::from_value(&all)
+        Reply::from_value(&all)
     }
 }
 

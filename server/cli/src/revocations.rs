@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{RevocationChanged, Revocations};
 
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Watch, rows};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::CliResult;
@@ -59,7 +58,7 @@ pub(super) struct RevocationsArgs {
     reach: AdminClient,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Clone, Debug, Subcommand)]
 enum RevocationsCommand {
     /// Revoke one JWT, or all JWTs of a user
     #[command(after_help = CREATE_HELP)]
@@ -103,7 +102,7 @@ enum RevocationsCommand {
 }
 
 /// Selects the JWTs to revoke.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct TokenSelector {
     /// Issuer of the JWTs (`iss`), or `none` for providers without `issuer`
     #[arg(long)]
@@ -126,43 +125,34 @@ fn parse_ttl(text: &str) -> Result<Duration, String> {
 impl RevocationsArgs {
     pub(super) fn run(&self) -> CliResult {
         let client = &self.reach;
-        match &self.command {
+        match self.command.clone() {
             RevocationsCommand::Create { tokens, issued_before, expires, dry_run } => {
-                let body = json!({
-                    "issuer": tokens.issuer,
-                    "token": tokens.token.as_deref().unwrap_or_default(),
-                    "user": tokens.user.as_deref().unwrap_or_default(),
-                    "issued_before": issued_before,
-                    "expires_seconds": expires.map_or(0, |ttl| ttl.as_secs()),
-                });
-                let target = format!("/v1/revocations?dry_run={dry_run}");
+                let body = op::RevokeRequest {
+                    issuer: tokens.issuer,
+                    token: tokens.token.unwrap_or_default(),
+                    user: tokens.user.unwrap_or_default(),
+                    issued_before,
+                    expires_seconds: expires.map_or(0, |ttl| ttl.as_secs()),
+                };
                 let text = |changed: &RevocationChanged, _: &Style| {
                     changed_text(changed, "Revoked", "Would revoke")
                 };
-                let response = client.post(&target, &body.to_string())?;
-                print_warnings(&response.read::<RevocationChanged>()?.warnings);
+                let response = client.call(&op::Revoke { dry_run, body })?;
+                print_warnings(&response.read()?.warnings);
                 client.print(&response, names, text)?;
             }
             RevocationsCommand::List { issuer, user, n, after } => {
-                let (issuer, user) = (encode(issuer), encode(user));
-                let request = ListRequest {
-                    target: format!("/v1/revocations?issuer={issuer}&user={user}"),
-                    field: "revocations",
-                    takes_limit: true,
-                    is_scanned: false,
-                    rows_max: *n,
-                    after: after.as_deref(),
-                    remedy: "narrow the list with `--issuer` or `--user`",
-                };
+                let [issuer, user] = [issuer, user].map(Some);
+                let op = op::ListRevocations { issuer, token: None, user, after, limit: rows(n) };
+                let remedy = "narrow the list with `--issuer` or `--user`";
                 let names =
                     |all: &Revocations| all.revocations.iter().map(|row| row.id.clone()).collect();
-                client.list(Watch::default(), &request, names, list)?;
+                client.list(Watch::default(), &op, remedy, names, list)?;
             }
             RevocationsCommand::Remove { id, consent } => {
                 let change = format!("remove revocation `{id}` and accept its JWTs again");
-                let command_line = format!("tollgate revocations remove {}", sanitize(id));
-                let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
-                let target = format!("/v1/revocations/{}?dry_run={dry_run}", encode(id));
+                let command_line = format!("tollgate revocations remove {}", sanitize(&id));
+                let dry_run = consent.confirm(&change, &id, &command_line)? == RunMode::DryRun;
                 let text = |changed: &RevocationChanged, _: &Style| {
                     changed_text(
                         changed,
@@ -170,7 +160,7 @@ impl RevocationsArgs {
                         "Would remove the revocation of",
                     )
                 };
-                client.print(&client.delete(&target)?, names, text)?;
+                client.print(&client.call(&op::Unrevoke { id, dry_run })?, names, text)?;
             }
         }
         Ok(Exit::Success)

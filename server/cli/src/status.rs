@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{
     AcmeView, ConfigView, EdgeView, LedgerView, ListenerView, MemberView, NodeView,
     RouteMismatchView, ServerView, ServiceView, Status, TlsView,
@@ -15,8 +16,6 @@ use super::duration;
 use super::error::CliResult;
 use super::exit::Exit;
 use super::output::{Style, Tone, human_count, human_size, human_time, sanitize};
-
-const TARGET: &str = "/v1/status";
 
 const AFTER_HELP: &str = "\
 The output covers the version, cluster problems, listeners, certificates,
@@ -65,12 +64,15 @@ impl StatusArgs {
     pub(super) fn run(&self) -> CliResult {
         let status = if self.wait {
             let is_ready = |status: &Status| status.ready;
-            let response =
-                self.reach.with_probe(true).session()?.wait_for(TARGET, self.timeout, is_ready)?;
+            let response = self.reach.with_probe(true).session()?.wait_for(
+                &op::Status {},
+                self.timeout,
+                is_ready,
+            )?;
             self.reach.print(&response, names, text)?;
             response.read()?
         } else {
-            self.reach.with_probe(self.exit_code).show(self.watch, TARGET, names, text)?
+            self.reach.with_probe(self.exit_code).show(self.watch, &op::Status {}, names, text)?
         };
         Ok(if self.exit_code && !status.ready { Exit::Unhealthy } else { Exit::Success })
     }

@@ -4,18 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{ArgAction, Args};
-use http::Method;
 use tollgate_admin_api::denial_reason;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{Activity, DecisionRow, EventRow};
 use tollgate_core::text::counted;
 
-use super::client::AdminClient;
+use super::client::{AdminClient, Reply};
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
 use super::output::{
-    JsonOutput, Style, Tone, countdown, counter_label, limit_name, print_err, print_warnings,
-    sanitize,
+    Style, Tone, countdown, counter_label, limit_name, print_err, print_warnings, sanitize,
 };
 use super::top::missing;
 
@@ -80,7 +78,7 @@ impl TailArgs {
         let mut node = self.reach.session()?;
         let (mut cursor, mut reported, mut dropped) = (None, Vec::new(), BTreeMap::new());
         loop {
-            let notes = match node.send(Method::GET, &self.target(cursor.as_deref()), "") {
+            let notes = match node.call(&self.poll(cursor.clone())) {
                 Ok(response) => {
                     let all: Activity = response.read()?;
                     self.print(&all)?;
@@ -108,27 +106,27 @@ impl TailArgs {
         }
     }
 
-    fn target(&self, cursor: Option<&str>) -> String {
-        format!(
-            "/v1/activity?show={}&verdict={}&api={}&limit={}&contains={}&rows={}&after={}",
-            if self.events { "events" } else { "decisions" },
-            self.verdict.join(","),
-            self.api.join(",").replace("decision_api", "native"),
-            encode(&self.limit),
-            encode(&self.contains),
-            if cursor.is_some() { POLL_ROWS } else { self.lines },
-            encode(cursor.unwrap_or_default()),
-        )
+    fn poll(&self, after: Option<String>) -> op::Activity {
+        op::Activity {
+            show: Some(if self.events { "events" } else { "decisions" }.to_owned()),
+            verdict: Some(self.verdict.join(",")),
+            api: Some(self.api.join(",").replace("decision_api", "native")),
+            limit: Some(self.limit.clone()),
+            contains: Some(self.contains.clone()),
+            rows: if after.is_some() { POLL_ROWS } else { self.lines }.into(),
+            keys: 0,
+            after,
+        }
     }
 
     fn print(&self, all: &Activity) -> Result<(), CliError> {
         for row in all.decisions.iter().rev() {
             let key = |row: &DecisionRow| Vec::from_iter(row.key.clone());
-            self.reach.print_item(&JsonOutput::from_value(row)?, key, decision)?;
+            self.reach.print_item(&Reply::from_value(row)?, key, decision)?;
         }
         for row in all.events.iter().rev() {
             let name = |row: &EventRow| vec![row.event.clone()];
-            self.reach.print_item(&JsonOutput::from_value(row)?, name, event)?;
+            self.reach.print_item(&Reply::from_value(row)?, name, event)?;
         }
         Ok(())
     }

@@ -1,10 +1,10 @@
 //! `tollgate top`: the traffic of all nodes, the busiest limits and keys, and who is limited now.
 
 use clap::Args;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{Activity, KeyHits, TrafficRow};
 
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Watch};
 use super::error::CliResult;
 use super::exit::Exit;
 use super::output::{
@@ -59,17 +59,20 @@ pub(super) struct TopArgs {
 
 impl TopArgs {
     pub(super) fn run(&self) -> CliResult {
-        let Self { limit, contains, rows, keys, .. } = self;
-        let target = format!(
-            "/v1/activity?show=traffic,top,counters&limit={}&contains={}&rows={rows}&keys={keys}",
-            encode(limit),
-            encode(contains),
-        );
+        let op = op::Activity {
+            show: Some("traffic,top,counters".to_owned()),
+            limit: Some(self.limit.clone()),
+            contains: Some(self.contains.clone()),
+            verdict: None,
+            api: None,
+            after: None,
+            rows: self.rows.into(),
+            keys: self.keys.into(),
+        };
         let watch = if self.once { self.watch } else { self.reach.watch_on_terminal(self.watch) };
         let names = |all: &Activity| all.counters.iter().map(|row| row.key.clone()).collect();
         let remedy = "increase `-n` or `--keys`, or filter with `--limit` or `--contains`";
-        let request = ListRequest { target, remedy, ..ListRequest::default() };
-        self.reach.list(watch, &request, names, text)?;
+        self.reach.list(watch, &op, remedy, names, text)?;
         Ok(Exit::Success)
     }
 }

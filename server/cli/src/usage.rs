@@ -1,10 +1,10 @@
 //! `tollgate usage`: a client's or user's spent and remaining quota.
 
 use clap::Args;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{Usage, UsageRow};
 
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Watch};
 use super::error::CliResult;
 use super::exit::Exit;
 use super::output::{Cell, Style, Table, Tone, cell, countdown, print_warnings, sanitize, window};
@@ -70,17 +70,14 @@ impl UsageArgs {
         if let Some(result) = self.history.run(&self.reach, self.client.as_deref()) {
             return result;
         }
-        let part = |text: &Option<String>| encode(text.as_deref().unwrap_or_default());
-        let target = format!(
-            "/v1/usage?client={}&user={}&tier={}",
-            part(&self.client),
-            part(&self.user),
-            encode(&self.tier)
-        );
+        let op = op::Usage {
+            client: self.client.clone(),
+            user: self.user.clone(),
+            tier: Some(self.tier.clone()),
+            after: self.after.clone(),
+        };
         let names = |usage: &Usage| usage.limits.iter().map(|row| row.limit.clone()).collect();
-        let after = self.after.as_deref();
-        let request = ListRequest { target, field: "limits", after, ..ListRequest::default() };
-        let usage: Usage = self.reach.list(self.watch, &request, names, text)?.read()?;
+        let usage = self.reach.list(self.watch, &op, "", names, text)?.read()?;
         print_warnings(&old_node_warning(&usage));
         Ok(Exit::Success)
     }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::usage_csv;
 use tollgate_admin_api::view::{CreditBalance, CreditBalances, UsageHistory, UsageTotal};
 
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Watch};
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
 use super::output::{Style, Table, cell, print_out, print_warnings};
@@ -47,28 +47,24 @@ impl HistoryArgs {
             return Some(Err(CliError::new(Cause::Usage, message, next::OWN_HELP)));
         }
         let [period, by, name, client] =
-            [period, self.by.as_deref(), name, client].map(|it| encode(it.unwrap_or_default()));
+            [period, self.by.as_deref(), name, client].map(|it| it.map(str::to_owned));
         // An export often runs beside its node, whose requests must not wait for a core.
         let _ = rustix::process::nice(NICENESS);
         if self.balances {
-            return Some(print_balances(
-                node,
-                format!("/v1/usage/balances?name={name}&client={client}"),
-            ));
+            let op = op::Balances { client, name, format: None, after: None, limit: 0 };
+            return Some(print_balances(node, &op));
         }
-        let target =
-            format!("/v1/usage/history?period={period}&by={by}&name={name}&client={client}");
-        Some(print(node, target))
+        let op = op::UsageHistory { period, by, client, name, format: None, after: None, limit: 0 };
+        Some(print(node, &op))
     }
 }
 
-fn print(node: &AdminClient, target: String) -> CliResult {
-    let ((is_csv, node), request) =
-        (node.without_csv(), ListRequest::paged(target, "totals", None, None));
+fn print(node: &AdminClient, op: &op::UsageHistory) -> CliResult {
+    let (is_csv, node) = node.without_csv();
     if is_csv {
         let (mut totals, mut warnings) = (Vec::new(), BTreeSet::new());
-        node.read_pages(&request, |page| {
-            let mut page = page.read_with(UsageHistory::from_json)?;
+        node.read_pages(op, |page| {
+            let mut page = page.json.read_with(UsageHistory::from_json)?;
             totals.append(&mut page.totals);
             warnings.extend(page.warnings);
             Ok(page.next)
@@ -78,7 +74,7 @@ fn print(node: &AdminClient, target: String) -> CliResult {
     } else {
         let names =
             |all: &UsageHistory| all.totals.iter().filter_map(|it| it.client.clone()).collect();
-        node.list(Watch::default(), &request, names, table)?;
+        node.list(Watch::default(), op, "", names, table)?;
     }
     Ok(Exit::Success)
 }
@@ -113,13 +109,12 @@ fn table(history: &UsageHistory, style: &Style) -> String {
     table.text(style, "No metered usage in this period")
 }
 
-fn print_balances(node: &AdminClient, target: String) -> CliResult {
-    let ((is_csv, node), request) =
-        (node.without_csv(), ListRequest::paged(target, "balances", None, None));
+fn print_balances(node: &AdminClient, op: &op::Balances) -> CliResult {
+    let (is_csv, node) = node.without_csv();
     if is_csv {
         let (mut balances, mut warnings) = (Vec::new(), BTreeSet::new());
-        node.read_pages(&request, |page| {
-            let mut page = page.read::<CreditBalances>()?;
+        node.read_pages(op, |page| {
+            let mut page = page.read()?;
             balances.append(&mut page.balances);
             warnings.extend(page.warnings);
             Ok(page.next)
@@ -129,7 +124,7 @@ fn print_balances(node: &AdminClient, target: String) -> CliResult {
     } else {
         let names =
             |all: &CreditBalances| all.balances.iter().filter_map(|it| it.client.clone()).collect();
-        node.list(Watch::default(), &request, names, balance_table)?;
+        node.list(Watch::default(), op, "", names, balance_table)?;
     }
     Ok(Exit::Success)
 }

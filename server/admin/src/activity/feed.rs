@@ -21,6 +21,7 @@ use http_body_util::StreamBody;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::Activity;
 use tollgate_core::escape;
 use tollgate_core::time::{Monotonic, saturating_nanos};
@@ -95,8 +96,8 @@ impl Feed {
         Self { node, was_read: CancellationToken::new(), free, answers: Mutex::default() }
     }
 
-    pub(crate) async fn read(&self, query: &str) -> ApiResult<Activity> {
-        Ok(self.gather(&ActivityQuery::parse(query)?).await)
+    pub(crate) async fn read(&self, op: op::Activity) -> ApiResult<Activity> {
+        Ok(self.gather(&ActivityQuery::new(op)?).await)
     }
 
     async fn gather(&self, query: &ActivityQuery) -> Activity {

@@ -23,8 +23,7 @@ use tollgate_admin_api::view::{Activity, NodeRow};
 use tollgate_raft::node::Inspection;
 
 pub(crate) use self::feed::{Feed, is_requested};
-use self::query::ActivityQuery;
-pub(crate) use self::query::Topic;
+use self::query::{ActivityQuery, Topic};
 use crate::rollouts::RolloutHandler;
 use crate::status::LocalNode;
 use crate::warnings;
@@ -73,7 +72,7 @@ async fn gather(node: &LocalNode, query: &ActivityQuery) -> Activity {
     // Every member has the same records, so one answers for all.
     if query.shows(Topic::Rollouts) {
         let rollouts = RolloutHandler { decider: &node.decider, registry: &node.registry };
-        all.rollouts = rollouts.list("").map(|found| found.rollouts).unwrap_or_default();
+        all.rollouts = rollouts.all().unwrap_or_default();
     }
     if query.shows(Topic::Routes) {
         local::add_routes(&mut all, node);

@@ -1,19 +1,12 @@
 //! The parameters of `GET /v1/activity`.
 
+use tollgate_admin_api::endpoint::Operation as _;
+use tollgate_admin_api::op;
 use tollgate_admin_api::query::encode;
 use tollgate_telemetry::activity::{Api, SampleVerdict};
 
 use super::cursor::Cursor;
-use crate::error::{ApiError, ApiResult};
-use crate::request::Query;
-
-const ROWS_DEFAULT: usize = 50;
-const ROWS_MAX: usize = 500;
-const KEYS_DEFAULT: usize = 5;
-const KEYS_MAX: usize = 20;
-
-/// Bytes of a filter's text: a label has no more.
-const FILTER_BYTES_MAX: usize = 256;
+use crate::error::ApiResult;
 
 /// A part of the answer. Nodes and edges are always in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,25 +63,20 @@ pub(crate) struct ActivityQuery {
 
 impl ActivityQuery {
     pub(crate) fn parse(text: &str) -> ApiResult<Self> {
-        let names = ["show", "limit", "contains", "verdict", "api", "after", "rows", "keys"];
-        let query = Query::parse(text, &names)?;
-        let filter = |name| match query.text(name).unwrap_or_default() {
-            text if text.len() <= FILTER_BYTES_MAX => Ok(text.to_owned()),
-            _ => Err(ApiError::bad_request(format!(
-                "`{name}` must be at most {FILTER_BYTES_MAX} bytes, found {}",
-                text.len()
-            ))),
-        };
-        let topics = list(&query, "show", &Topic::ALL)?;
+        Self::new(op::Activity::parse("", text, b"")?)
+    }
+
+    pub(super) fn new(op: op::Activity) -> ApiResult<Self> {
+        let topics = list(op.show.as_deref(), &Topic::ALL);
         Ok(Self {
             topics: if topics.is_empty() { Topic::DEFAULT.to_vec() } else { topics },
-            limit: filter("limit")?,
-            contains: filter("contains")?,
-            verdicts: list(&query, "verdict", &SampleVerdict::ALL.map(|one| (one, one.name())))?,
-            apis: list(&query, "api", &Api::ALL.map(|one| (one, one.name())))?,
-            after: Cursor::parse(query.text("after").unwrap_or_default())?,
-            rows: query.count("rows", ROWS_DEFAULT, ROWS_MAX)?,
-            keys: query.count("keys", KEYS_DEFAULT, KEYS_MAX)?,
+            limit: op.limit.unwrap_or_default(),
+            contains: op.contains.unwrap_or_default(),
+            verdicts: list(op.verdict.as_deref(), &SampleVerdict::ALL.map(|one| (one, one.name()))),
+            apis: list(op.api.as_deref(), &Api::ALL.map(|one| (one, one.name()))),
+            after: Cursor::parse(&op.after.unwrap_or_default())?,
+            rows: op.rows,
+            keys: op.keys,
         })
     }
 
@@ -115,14 +103,30 @@ impl ActivityQuery {
 }
 
 /// The values that a list with commas names, each once.
-fn list<T: Copy>(query: &Query, name: &str, known: &[(T, &str)]) -> ApiResult<Vec<T>> {
-    let words = || query.text(name).into_iter().flat_map(|text| text.split(','));
-    if let Some(unknown) = words().find(|word| known.iter().all(|(_, known)| known != word)) {
-        let known: Vec<_> = known.iter().map(|(_, name)| *name).collect();
-        let message =
-            format!("unknown value `{unknown}` in `{name}`: expected any of {}", known.join(", "));
-        return Err(ApiError::bad_request(message));
+fn list<T: Copy>(words: Option<&str>, known: &[(T, &str)]) -> Vec<T> {
+    let is_named = |name| words.unwrap_or_default().split(',').any(|word| word == name);
+    known.iter().filter(|(_, name)| is_named(*name)).map(|(value, _)| *value).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use tollgate_admin_api::endpoint::Kind;
+
+    use super::*;
+
+    #[test]
+    fn declaration_lists_every_word() {
+        let lists = op::Activity::ENDPOINT.params.iter().filter_map(|param| match param.kind {
+            Kind::AnyOf(words) => Some(BTreeSet::from_iter(words.iter().copied())),
+            _ => None,
+        });
+        let topics = Topic::ALL.map(|(_, name)| name);
+        let verdicts = SampleVerdict::ALL.map(SampleVerdict::name);
+        assert_eq!(
+            Vec::from_iter(lists),
+            [topics.into(), verdicts.into(), BTreeSet::from(Api::ALL.map(Api::name))]
+        );
     }
-    let named = known.iter().filter(|(_, known)| words().any(|word| word == *known));
-    Ok(named.map(|(value, _)| *value).collect())
 }

@@ -8,6 +8,7 @@ use tollgate_testing::block_on::BlockOn as _;
 
 use super::{ActivityQuery, merge};
 use crate::fixture::Fixture;
+use crate::fixture::direct::with_query;
 
 /// Member `a`, and its peer `b`. The limit of each is 3 a user.
 fn members() -> [Fixture; 2] {
@@ -17,7 +18,7 @@ fn members() -> [Fixture; 2] {
 }
 
 fn read(fixture: &Fixture, query: &str) -> Activity {
-    fixture.api.feed.read(query).block_on().unwrap()
+    fixture.api.feed.read(with_query(query)).block_on().unwrap()
 }
 
 fn subjects(all: &Activity) -> Vec<String> {

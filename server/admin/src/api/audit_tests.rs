@@ -6,10 +6,8 @@ use http::StatusCode;
 use serde_json::Value;
 use tokio::runtime::LocalOptions;
 use tollgate_registry::access::Caller;
-use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
 
-use crate::endpoints::find;
 use crate::fixture::Fixture;
 
 /// The status of a call over the socket, and its audit events.
@@ -18,18 +16,8 @@ fn post(fixture: &Fixture, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
 }
 
 fn call(fixture: &Fixture, method: &str, path: &str, body: &str) -> (StatusCode, Vec<Value>) {
-    let found = find(method, path).unwrap();
-    let (response, mut lines) = capture_logs(|| {
-        crate::api::json::handle(
-            &fixture.api,
-            &found,
-            "",
-            &http::HeaderMap::new(),
-            body.as_bytes(),
-            &Caller::owner(7),
-        )
-        .block_on()
-    });
+    let (response, mut lines) =
+        capture_logs(|| fixture.respond(&Caller::owner(7), method, path, "", body));
     lines.retain(|line| line["event"] == "audit");
     (response.status(), lines)
 }

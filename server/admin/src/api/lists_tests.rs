@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
+use tollgate_admin_api::op;
 use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::{Activity, CounterRow};
 use tollgate_auth::{Identity, KeyQuota, QuotaOverride};
@@ -20,6 +21,7 @@ use tollgate_testing::block_on::BlockOn as _;
 use crate::counters::{Search, SortBy};
 use crate::explain::request;
 use crate::fixture::Fixture;
+use crate::fixture::direct::{handle, with_query};
 use crate::grpc::tests::{OPERATOR, run};
 use crate::request::Write;
 
@@ -46,7 +48,7 @@ fn hit(fixture: &Fixture, client: &str, calls: usize) {
 }
 
 fn activity(fixture: &Fixture, query: &str) -> Activity {
-    fixture.api.feed.read(query).block_on().unwrap()
+    fixture.api.feed.read(with_query(query)).block_on().unwrap()
 }
 
 fn over(fixture: &Fixture) -> Vec<CounterRow> {
@@ -119,19 +121,24 @@ fn revocation_pages_list_each_once() {
     let fixture = Fixture::new();
     for token in 0..7 {
         let body = json!({"issuer": "i", "token": token.to_string()}).to_string();
-        let write = Write { actor: &Actor::Anonymous, dry_run: false };
-        let request = serde_json::from_str(&body).unwrap();
-        fixture.api.revocations().create(write, request).block_on().unwrap();
+        let body = serde_json::from_str(&body).unwrap();
+        handle(fixture.api.revocations(), op::Revoke { dry_run: false, body }).unwrap();
     }
     let (mut ids, mut after) = (Vec::new(), Some(String::new()));
     while let Some(id) = after {
-        let page = fixture.api.revocations().list(&format!("limit=3&after={id}")).unwrap();
+        let page = handle(
+            fixture.api.revocations(),
+            with_query::<op::ListRevocations>(&format!("limit=3&after={id}")),
+        )
+        .unwrap();
         assert_eq!(page.is_cut, page.next.is_some());
         ids.extend(page.revocations.into_iter().map(|row| row.id));
         after = page.next;
     }
     assert!(ids.len() == 7 && ids.is_sorted_by(|one, other| one < other), "{ids:?}");
-    assert!(fixture.api.revocations().list("after=zz").is_err());
+    assert!(
+        handle(fixture.api.revocations(), with_query::<op::ListRevocations>("after=zz")).is_err()
+    );
 }
 
 #[test]
@@ -168,7 +175,9 @@ fn denied_row_is_explained_as_its_caller() {
     fixture.decider.activity().record_decision(sample);
     let row = activity(&fixture, "show=decisions&contains=acme").decisions.remove(0);
     let body = json!({"url": "http://a/", "caller": row.caller}).to_string();
-    let explained = request::explain(&fixture.decider, body.as_bytes()).block_on().unwrap();
+    let explained = request::explain(&fixture.decider, serde_json::from_str(&body).unwrap())
+        .block_on()
+        .unwrap();
     assert_eq!((explained.status, explained.counters[0].number), (429, 1));
     assert_eq!(explained.identity.unwrap().user.as_deref(), Some("ann"));
 }

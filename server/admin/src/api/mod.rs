@@ -4,15 +4,18 @@
 
 #[cfg(test)]
 mod audit_tests;
+mod counters;
 pub(crate) mod json;
 #[cfg(test)]
 mod lists_tests;
+mod node;
 
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
+use tollgate_admin_api::endpoint::{Endpoint, EndpointOption};
 use tollgate_admin_api::role::Role;
-use tollgate_admin_api::view::{Counters, Dependencies};
+use tollgate_admin_api::view::Counters;
 use tollgate_listen::state::HealthState;
 use tollgate_proto::ratelimit;
 use tollgate_registry::Registry;
@@ -20,16 +23,13 @@ use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
 use tollgate_service::decide::DecideError;
 use tollgate_service::decide::Decider;
-use tollgate_service::dependencies::Census;
 use tollgate_service::edge_control::AttachedEdges;
-use tollgate_service::ledger::Groups;
 
 use crate::activity::{self, Feed};
 use crate::blocks::BlockHandler;
 use crate::clients::ClientHandler;
 use crate::cluster::ClusterAdmin;
 use crate::counters::{CounterHandler, Search};
-use crate::endpoints::AdminOp;
 use crate::error::{ApiError, ApiResult};
 use crate::keys::KeyHandler;
 use crate::revocations::RevocationHandler;
@@ -99,15 +99,6 @@ impl Api {
         &self.node.listeners
     }
 
-    /// All dependencies of the stored data on a configuration.
-    pub(crate) async fn dependencies(&self) -> Result<Dependencies, DecideError> {
-        self.node.decider.ledger().catch_up(Groups::ALL).await?;
-        let mut census = Census::new(&self.node.decider, &|_| true);
-        census.read_counters(Groups::ALL).await?;
-        census.read_records();
-        Ok(census.finish())
-    }
-
     /// Answers other members' queries about activity from now on.
     pub fn serve_peers(&self) {
         activity::serve_peers(&self.node);
@@ -170,9 +161,10 @@ impl Api {
     }
 
     /// Before a report of records, waits for every change that any member has acknowledged.
-    pub(crate) async fn catch_up(&self, op: AdminOp) -> ApiResult<()> {
+    pub(crate) async fn catch_up(&self, endpoint: &Endpoint) -> ApiResult<()> {
         let registry = &self.node.registry;
-        if !op.reports_records() || self.node.cluster.is_none() || registry.catch_up().await {
+        let is_needed = endpoint.has(EndpointOption::CatchUp) && self.node.cluster.is_some();
+        if !is_needed || registry.catch_up().await {
             return Ok(());
         }
         match registry.is_removed() {
@@ -183,12 +175,8 @@ impl Api {
 
     /// Refuses a call that an agent would apply to its empty ledger or its cache: a reset or a
     /// revocation would seem to succeed there, and change nothing.
-    pub(crate) fn refuse_at_agent(&self, op: AdminOp) -> ApiResult<()> {
-        use AdminOp as Op;
-        let is_local = matches!(op, Op::Status | Op::ListLimits | Op::Activity | Op::Whoami)
-            || matches!(op, Op::ListTokens | Op::CreateToken | Op::RevokeToken)
-            || op == Op::CreateDashboardLink;
-        if is_local || self.node.decider.nodes().is_none() {
+    pub(crate) fn refuse_at_agent(&self, endpoint: &Endpoint) -> ApiResult<()> {
+        if endpoint.has(EndpointOption::Local) || self.node.decider.nodes().is_none() {
             return Ok(());
         }
         let message = "this process is an agent, which stores no counters, API keys or cluster \

@@ -1,11 +1,12 @@
 //! Admin endpoints for blocks.
 
-pub(crate) mod request;
+mod request;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
+use tollgate_admin_api::op::{self, BlockRequest, DeleteBlocksRequest};
 use tollgate_admin_api::view::{
     BlockCreated, BlockRow, Blocks, BlocksDeleted, BlocksImported, RefusedBlock,
 };
@@ -19,9 +20,8 @@ use tollgate_registry::{Block, BlockError, BlockId, BlockTable, BlockTarget, Reg
 use tollgate_service::decide::Decider;
 use tollgate_telemetry::time_format::rfc3339;
 
-use self::request::{BlockRequest, DeleteBlocksRequest, ImportBlocksRequest};
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, ROWS_MAX, Write};
+use crate::request::{Call, Handle, ROWS_MAX, Write};
 use crate::{codes, warnings};
 
 /// Deleted blocks that a response lists.
@@ -37,14 +37,13 @@ pub(crate) struct BlockHandler<'a> {
     pub(crate) registry: &'a Registry,
 }
 
-impl BlockHandler<'_> {
-    /// One page of matching blocks.
-    pub(crate) fn list(&self, query: &str) -> ApiResult<Blocks> {
+/// One page of matching blocks.
+impl Handle<op::ListBlocks> for BlockHandler<'_> {
+    async fn handle(self, op: op::ListBlocks, _: &Call) -> ApiResult<Blocks> {
         self.require_store()?;
-        let query = Query::parse(query, &["ip", "contains", "limit", "after"])?;
-        let after = query.text("after").map(parse_id).transpose()?;
-        let wanted = query.text("ip").map(request::network).transpose()?;
-        let (contains, count, now) = (query.text("contains"), query.page_size()?, self.now());
+        let after = op.after.as_deref().map(parse_id).transpose()?;
+        let wanted = op.ip.as_deref().map(request::network).transpose()?;
+        let (contains, count, now) = (op.contains.as_deref(), op.limit, self.now());
         let is_match = |block: &Block| {
             let has = |text| block.reason.contains(text) || block.target.to_string().contains(text);
             block.is_active(now)
@@ -60,13 +59,12 @@ impl BlockHandler<'_> {
             is_cut,
         })
     }
+}
 
-    pub(crate) async fn create(
-        &self,
-        write: Write<'_>,
-        body: BlockRequest,
-    ) -> ApiResult<BlockCreated> {
-        let BlockRequest { ip, user, issuer, client, reason, expires_seconds } = &body;
+impl Handle<op::CreateBlock> for BlockHandler<'_> {
+    async fn handle(self, op: op::CreateBlock, call: &Call) -> ApiResult<BlockCreated> {
+        let write = call.write(op.dry_run);
+        let BlockRequest { ip, user, issuer, client, reason, expires_seconds } = &op.body;
         let active = self.decider.snapshot();
         let target = request::target(ip, user, issuer, client)?;
         let target = request::refuse_proxies(target, &active.authorization)?;
@@ -87,22 +85,21 @@ impl BlockHandler<'_> {
         let warnings = warnings.into_iter().flatten().collect();
         Ok(BlockCreated { block: row(&block), dry_run: write.dry_run, warnings })
     }
+}
 
-    /// Blocks the valid targets. Public lists often have a few that are not.
-    pub(crate) async fn import(
-        &self,
-        write: Write<'_>,
-        body: ImportBlocksRequest,
-    ) -> ApiResult<BlocksImported> {
-        let count = body.targets.len();
+/// Blocks the valid targets. Public lists often have a few that are not.
+impl Handle<op::ImportBlocks> for BlockHandler<'_> {
+    async fn handle(self, op: op::ImportBlocks, call: &Call) -> ApiResult<BlocksImported> {
+        let write = call.write(op.dry_run);
+        let count = op.body.targets.len();
         if count > ROWS_MAX {
             let message = format!("`targets` must have at most {ROWS_MAX} entries, found {count}");
             return Err(ApiError::bad_request(message));
         }
         let now = self.decider.ledger().time_range();
-        let block = request::terms(&body.reason, body.expires_seconds, now)?;
+        let block = request::terms(&op.body.reason, op.body.expires_seconds, now)?;
         let (active, mut blocks, mut refused) = (self.decider.snapshot(), Vec::new(), Vec::new());
-        for (index, entry) in body.targets.iter().enumerate() {
+        for (index, entry) in op.body.targets.iter().enumerate() {
             let target = request::listed_target(entry);
             match target.and_then(|target| request::refuse_proxies(target, &active.authorization)) {
                 Ok(target) => blocks.push(block(target)),
@@ -129,19 +126,20 @@ impl BlockHandler<'_> {
         }
         Ok(BlocksImported { imported, refused, dry_run: write.dry_run, warnings })
     }
+}
 
-    pub(crate) async fn delete(&self, write: Write<'_>, id: &str) -> ApiResult<BlocksDeleted> {
-        let found = id.parse().ok().and_then(|id| self.find(id));
-        let unknown = || ApiError::new(codes::NO_BLOCK, format!("unknown block `{}`", excerpt(id)));
-        self.remove(write, &[found.ok_or_else(unknown)?]).await
+impl Handle<op::DeleteBlock> for BlockHandler<'_> {
+    async fn handle(self, op: op::DeleteBlock, call: &Call) -> ApiResult<BlocksDeleted> {
+        let found = op.id.parse().ok().and_then(|id| self.find(id));
+        let unknown =
+            || ApiError::new(codes::NO_BLOCK, format!("unknown block `{}`", excerpt(&op.id)));
+        self.remove(call.write(op.dry_run), &[found.ok_or_else(unknown)?]).await
     }
+}
 
-    pub(crate) async fn delete_matching(
-        &self,
-        write: Write<'_>,
-        body: DeleteBlocksRequest,
-    ) -> ApiResult<BlocksDeleted> {
-        let DeleteBlocksRequest { ip, user, issuer, client, reason } = &body;
+impl Handle<op::DeleteBlocks> for BlockHandler<'_> {
+    async fn handle(self, op: op::DeleteBlocks, call: &Call) -> ApiResult<BlocksDeleted> {
+        let DeleteBlocksRequest { ip, user, issuer, client, reason } = &op.body;
         let has_target = [ip, user, issuer, client].iter().any(|field| !field.is_empty());
         if has_target != reason.is_empty() {
             return Err(ApiError::bad_request(
@@ -164,9 +162,11 @@ impl BlockHandler<'_> {
         if found.is_empty() {
             return Err(ApiError::new(codes::NO_BLOCK, missing));
         }
-        self.remove(write, &found).await
+        self.remove(call.write(op.dry_run), &found).await
     }
+}
 
+impl BlockHandler<'_> {
     async fn store(&self, write: Write<'_>, action: Action, blocks: &[Block]) -> ApiResult<()> {
         self.require_store()?;
         if write.dry_run {

@@ -1,8 +1,7 @@
-//! The bodies of the endpoints for blocks, and their validation.
+//! Validates the targets and terms of blocks.
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use tollgate_admin_api::networks::{is_huge, is_private};
 use tollgate_config::excerpt;
 use tollgate_core::plan::is_unprintable;
@@ -17,55 +16,6 @@ const TEXT_BYTES_MAX: usize = 256;
 
 /// Ten years. A larger number is probably a Unix time.
 const SECONDS_MAX: u64 = 3_650 * 86_400;
-
-/// The body of `POST /v1/blocks`. Set one of `ip`, `user` and `client`.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct BlockRequest {
-    /// An address, or a network in CIDR notation. It must not overlap a trusted proxy.
-    pub(crate) ip: String,
-    /// A user.
-    pub(crate) user: String,
-    /// Blocks `user` only in JWTs with this `iss`. Default: the user of every provider.
-    pub(crate) issuer: String,
-    /// A client.
-    pub(crate) client: String,
-    /// A note for operators, of at most 256 bytes. Required.
-    pub(crate) reason: String,
-    /// Time until the block ends. Default: 0, which means never.
-    pub(crate) expires_seconds: u64,
-}
-
-/// The body of `POST /v1/blocks/import`.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct ImportBlocksRequest {
-    /// At most 1000 targets: addresses, networks, `user:NAME` and `client:NAME`.
-    pub(crate) targets: Vec<String>,
-    /// A note for operators, of at most 256 bytes. Required.
-    pub(crate) reason: String,
-    /// Time until the blocks end. Default: 0, which means never.
-    pub(crate) expires_seconds: u64,
-}
-
-/// The body of `POST /v1/blocks/delete`. Set one of `ip`, `user`, `client` and `reason`.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct DeleteBlocksRequest {
-    /// The block of exactly this address or network.
-    pub(crate) ip: String,
-    /// The block of this user.
-    pub(crate) user: String,
-    /// The issuer that the block of `user` names, if any.
-    pub(crate) issuer: String,
-    /// The block of this client.
-    pub(crate) client: String,
-    /// All blocks with exactly this reason.
-    pub(crate) reason: String,
-}
 
 /// The target that exactly one of these fields names.
 pub(super) fn target(ip: &str, user: &str, issuer: &str, client: &str) -> ApiResult<BlockTarget> {

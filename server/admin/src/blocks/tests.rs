@@ -3,25 +3,22 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tollgate_registry::access::Actor;
 use tollgate_service::authorize::{SharedAuthState, testing};
-use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
 use crate::fixture::Fixture;
-
-const WRITE: Write<'static> = Write { actor: &Actor::Anonymous, dry_run: false };
+use crate::fixture::direct::{handle, with_query};
 
 fn body<T: serde::de::DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
 }
 
 fn create(fixture: &Fixture, request: Value) -> ApiResult<BlockCreated> {
-    fixture.api.blocks().create(WRITE, body(request)).block_on()
+    handle(fixture.api.blocks(), op::CreateBlock { dry_run: false, body: body(request) })
 }
 
 fn listed(fixture: &Fixture, query: &str) -> Vec<String> {
-    let blocks = fixture.api.blocks().list(query).unwrap().blocks;
+    let blocks = handle(fixture.api.blocks(), with_query::<op::ListBlocks>(query)).unwrap().blocks;
     let mut targets: Vec<_> = blocks.into_iter().filter_map(|it| it.ip.or(it.user)).collect();
     targets.sort_unstable();
     targets
@@ -56,7 +53,9 @@ fn import_keeps_longer_blocks_and_reports_bad_entries() {
     create(&fixture, json!({"ip": "192.0.2.1", "reason": "by hand"})).unwrap();
     let targets = ["192.0.2.1", "nonsense", "user:ann", "2001:db8::/32", "user:ann"];
     let request = json!({"targets": targets, "reason": "list", "expires_seconds": 60});
-    let imported = fixture.api.blocks().import(WRITE, body(request)).block_on().unwrap();
+    let imported =
+        handle(fixture.api.blocks(), op::ImportBlocks { dry_run: false, body: body(request) })
+            .unwrap();
     assert_eq!(imported.imported, 3);
     assert_eq!(imported.refused.iter().map(|it| it.index).collect::<Vec<_>>(), [1]);
     assert_eq!(listed(&fixture, ""), ["192.0.2.1/32", "2001:db8::/32", "ann"]);
@@ -70,8 +69,12 @@ fn delete_names_a_block_that_still_covers_the_address() {
     let wide = create(&fixture, json!({"ip": "192.0.2.0/24", "reason": "r"})).unwrap().block.id;
     create(&fixture, json!({"ip": "192.0.2.7", "reason": "r"})).unwrap();
     assert_eq!(listed(&fixture, "ip=192.0.2.8"), ["192.0.2.0/24"]);
-    let delete =
-        || fixture.api.blocks().delete_matching(WRITE, body(json!({"ip": "192.0.2.7"}))).block_on();
+    let delete = || {
+        handle(
+            fixture.api.blocks(),
+            op::DeleteBlocks { dry_run: false, body: body(json!({"ip": "192.0.2.7"})) },
+        )
+    };
     assert!(delete().unwrap().warnings[0].contains(&wide));
     assert!(delete().unwrap_err().message.contains(&wide));
 }
@@ -84,7 +87,11 @@ fn pages_list_each_block_once() {
     }
     let (mut ids, mut after) = (Vec::new(), Some(String::new()));
     while let Some(id) = after {
-        let page = fixture.api.blocks().list(&format!("limit=3&after={id}")).unwrap();
+        let page = handle(
+            fixture.api.blocks(),
+            with_query::<op::ListBlocks>(&format!("limit=3&after={id}")),
+        )
+        .unwrap();
         ids.extend(page.blocks.into_iter().map(|row| row.id));
         after = page.next;
     }

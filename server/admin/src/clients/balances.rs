@@ -1,27 +1,23 @@
 //! Exports the balances of credit counters.
 
 use tollgate_admin_api::view::{CreditBalance, CreditBalances, CreditGrant};
+use tollgate_admin_api::{op, usage_csv};
 use tollgate_core::bucket::Grant;
 use tollgate_core::limit::{Quota, Window};
+use tollgate_service::respond::FullResponse;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::rfc3339;
 
 use super::ClientHandler;
 use super::credits::credit_limit;
-use super::export::{ExportQuery, Exported};
+use super::export::{ExportQuery, Exported, csv};
 use crate::error::ApiResult;
-use crate::request::Query;
+use crate::request::{Call, Handle, json};
 
-impl ExportQuery {
-    /// The parameters of `GET /v1/usage/balances`.
-    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
-        Self::new(&Query::parse(query, &["client", "name", "format", "after", "limit"])?)
-    }
-}
-
-impl ClientHandler<'_> {
-    /// One page of balances.
-    pub(crate) async fn balances(&self, query: &ExportQuery) -> ApiResult<CreditBalances> {
+/// One page of balances.
+impl Handle<op::Balances> for ClientHandler<'_> {
+    async fn handle(self, op: op::Balances, _: &Call) -> ApiResult<CreditBalances> {
+        let query = &ExportQuery::new(op)?;
         let active = self.decider.snapshot();
         let has_grants = query.client.is_some() && !query.is_csv;
         let row = |counter: Exported<'_>| vec![balance(&active, counter, has_grants)];
@@ -29,6 +25,13 @@ impl ClientHandler<'_> {
         page.warnings
             .extend(query.name.as_ref().and_then(|name| credit_limit(&active, name).err()));
         Ok(CreditBalances { balances: page.rows, next: page.next, warnings: page.warnings })
+    }
+
+    fn encoder(op: &op::Balances) -> fn(&CreditBalances) -> FullResponse {
+        match op.format.as_deref() {
+            Some("csv") => |page| csv(usage_csv::write_balances(&page.balances), &page.warnings),
+            _ => json,
+        }
     }
 }
 

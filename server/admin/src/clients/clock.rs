@@ -1,5 +1,6 @@
 //! Repairs the clock that calendar windows follow.
 
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::ClockSet;
 use tollgate_registry::audit::{self, Action, AuditEvent, UNKNOWN};
 use tollgate_service::ledger::ClockError;
@@ -7,18 +8,11 @@ use tollgate_telemetry::time_format::rfc3339;
 
 use super::ClientHandler;
 use crate::error::{ApiError, ApiResult};
-use crate::request::Write;
+use crate::request::{Call, Handle, Write};
 
-impl ClientHandler<'_> {
-    pub(crate) async fn set_clock(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        body: &[u8],
-    ) -> ApiResult<ClockSet> {
-        if !matches!(body.trim_ascii(), b"" | b"{}") {
-            let message = "this call takes no body: the time comes from the machines' clocks";
-            return Err(ApiError::bad_request(message));
-        }
+impl Handle<op::SetClock> for ClientHandler<'_> {
+    async fn handle(self, op: op::SetClock, call: &Call) -> ApiResult<ClockSet> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
         let log = |write: fn(&AuditEvent<'_>), before: &str, after: &str| {
             if !dry_run {
                 write(&AuditEvent {

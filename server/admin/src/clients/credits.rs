@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tollgate_admin_api::op::{self, CreditsRequest, PurgeRequest};
 use tollgate_admin_api::view::{CreditsChanged, UsageDeleted};
 use tollgate_auth::{LimitAttribute, RouteLimit};
 use tollgate_config::excerpt;
@@ -21,12 +22,11 @@ use tollgate_service::ledger::{AccountCursor, CounterName, Groups};
 use tollgate_service::snapshot::{ActiveConfig, RecordUse};
 
 use super::ClientHandler;
-use super::request::{CreditsRequest, PurgeRequest};
 use crate::counters::{format_entries, format_key, quotas};
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
 use crate::keys::request::text;
-use crate::request::Write;
+use crate::request::{Call, Handle, Write};
 use crate::warnings;
 
 /// The time for which a billing backend may repeat a top-up.
@@ -35,13 +35,10 @@ const ID_KEPT_MIN: Duration = Duration::from_secs(90 * 86_400);
 /// Counters that one command deletes.
 const DELETED_PER_COMMAND: usize = 256;
 
-impl ClientHandler<'_> {
-    pub(crate) async fn top_up(
-        &self,
-        write: Write<'_>,
-        request: CreditsRequest,
-    ) -> ApiResult<CreditsChanged> {
-        let CreditsRequest { limit, client, mut values, amount, id } = request;
+impl Handle<op::ChangeCredits> for ClientHandler<'_> {
+    async fn handle(self, op: op::ChangeCredits, call: &Call) -> ApiResult<CreditsChanged> {
+        let write = call.write(op.dry_run);
+        let CreditsRequest { limit, client, mut values, amount, id } = op.body;
         let (active, id) = (self.decider.snapshot(), text("id", id)?);
         if id.is_empty() {
             let message = "`id` is required: name this change, so that a retry does not repeat it";
@@ -103,7 +100,71 @@ impl ClientHandler<'_> {
             dry_run: write.dry_run,
         })
     }
+}
 
+impl Handle<op::DeleteUsage> for ClientHandler<'_> {
+    async fn handle(self, op: op::DeleteUsage, call: &Call) -> ApiResult<UsageDeleted> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let PurgeRequest { limit, client } = op.body;
+        if limit.is_empty() && client.is_empty() {
+            return Err(ApiError::bad_request(
+                "`limit` or `client` is required: select the counters to delete",
+            ));
+        }
+        let active = self.decider.snapshot();
+        let limits = &active.authorization.renames.limits;
+        let is_wanted = |counter: &DurableCounter| {
+            CounterName::parse(&counter.text).is_some_and(|name| {
+                (limit.is_empty() || limits.stored(name.limit) == limits.stored(&limit))
+                    && (client.is_empty() || name.client() == Some(&client))
+            })
+        };
+        let (ledger, mut updates, mut page) = (self.decider.ledger(), Vec::new(), Vec::new());
+        ledger.catch_up(Groups::ALL).await.map_err(DecideError::from)?;
+        let (mut accounts, mut cursor) =
+            (ledger.accounts(Groups::ALL), Some(AccountCursor::default()));
+        while let Some(from) = cursor {
+            cursor = accounts.read(from, is_wanted, &mut page).await.map_err(DecideError::from)?;
+            updates.extend(
+                page.drain(..).map(|(key, _)| AccountUpdate { key, action: AccountAction::Delete }),
+            );
+            tokio::task::yield_now().await;
+        }
+        let deleted = updates.len();
+        if !dry_run {
+            let target = &format!("limit={} client={}", quote(&limit), quote(&client));
+            let log = |log: fn(&AuditEvent<'_>)| {
+                let (action, before) = (Action::CountersPurged, &counted(deleted, "counter"));
+                log(&AuditEvent {
+                    who: actor,
+                    action,
+                    target,
+                    label: target,
+                    before,
+                    after: &NOTHING,
+                });
+            };
+            let deleting = async {
+                for updates in updates.chunks(DELETED_PER_COMMAND) {
+                    self.decider.update_accounts(updates.to_vec()).await?;
+                }
+                Ok::<_, DecideError>(())
+            };
+            audit::track(deleting, |_| true, || log(audit::write_unknown)).await?;
+            log(audit::write);
+            let entry = TrailEntry::new(
+                actor,
+                Action::CountersPurged,
+                target,
+                self.decider.ledger().wall(),
+            );
+            self.registry.note_in_trail(&client, &entry).await;
+        }
+        Ok(UsageDeleted { deleted, dry_run })
+    }
+}
+
+impl ClientHandler<'_> {
     async fn read_account(&self, operation: &Operation<'_>) -> Result<Account, DecideError> {
         let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
         Ok(ledger.bucket(operation.key).and_then(|it| it.account().cloned()).unwrap_or_default())
@@ -170,68 +231,6 @@ impl ClientHandler<'_> {
                 excerpt(client)
             )
         })
-    }
-
-    pub(crate) async fn purge(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        PurgeRequest { limit, client }: PurgeRequest,
-    ) -> ApiResult<UsageDeleted> {
-        if limit.is_empty() && client.is_empty() {
-            return Err(ApiError::bad_request(
-                "`limit` or `client` is required: select the counters to delete",
-            ));
-        }
-        let active = self.decider.snapshot();
-        let limits = &active.authorization.renames.limits;
-        let is_wanted = |counter: &DurableCounter| {
-            CounterName::parse(&counter.text).is_some_and(|name| {
-                (limit.is_empty() || limits.stored(name.limit) == limits.stored(&limit))
-                    && (client.is_empty() || name.client() == Some(&client))
-            })
-        };
-        let (ledger, mut updates, mut page) = (self.decider.ledger(), Vec::new(), Vec::new());
-        ledger.catch_up(Groups::ALL).await.map_err(DecideError::from)?;
-        let (mut accounts, mut cursor) =
-            (ledger.accounts(Groups::ALL), Some(AccountCursor::default()));
-        while let Some(from) = cursor {
-            cursor = accounts.read(from, is_wanted, &mut page).await.map_err(DecideError::from)?;
-            updates.extend(
-                page.drain(..).map(|(key, _)| AccountUpdate { key, action: AccountAction::Delete }),
-            );
-            tokio::task::yield_now().await;
-        }
-        let deleted = updates.len();
-        if !dry_run {
-            let target = &format!("limit={} client={}", quote(&limit), quote(&client));
-            let log = |log: fn(&AuditEvent<'_>)| {
-                let (action, before) = (Action::CountersPurged, &counted(deleted, "counter"));
-                log(&AuditEvent {
-                    who: actor,
-                    action,
-                    target,
-                    label: target,
-                    before,
-                    after: &NOTHING,
-                });
-            };
-            let deleting = async {
-                for updates in updates.chunks(DELETED_PER_COMMAND) {
-                    self.decider.update_accounts(updates.to_vec()).await?;
-                }
-                Ok::<_, DecideError>(())
-            };
-            audit::track(deleting, |_| true, || log(audit::write_unknown)).await?;
-            log(audit::write);
-            let entry = TrailEntry::new(
-                actor,
-                Action::CountersPurged,
-                target,
-                self.decider.ledger().wall(),
-            );
-            self.registry.note_in_trail(&client, &entry).await;
-        }
-        Ok(UsageDeleted { deleted, dry_run })
     }
 }
 

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, StatusCode};
+use tollgate_admin_api::op;
 use tollgate_auth::{Aliases, Client};
-use tollgate_config::excerpt;
 use tollgate_core::bucket::Account;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::key::Key;
@@ -13,12 +15,13 @@ use tollgate_core::store::DurableCounter;
 use tollgate_core::time::Wall;
 use tollgate_service::decide::DecideError;
 use tollgate_service::ledger::{AccountCursor, CounterName, Groups, LedgerError};
+use tollgate_service::respond::{self, FullResponse};
 use tollgate_service::snapshot::ActiveConfig;
 
 use super::ClientHandler;
 use crate::counters::format_entries;
 use crate::error::{ApiError, ApiResult};
-use crate::request::Query;
+use crate::request::ROWS_DEFAULT;
 
 /// Rows of a CSV response, which has no pages.
 const CSV_ROWS_MAX: usize = 50_000;
@@ -27,12 +30,12 @@ const CSV_ROWS_MAX: usize = 50_000;
 const COUNTERS_PER_TURN: u64 = 16;
 
 /// The parameters that every export has.
-pub(crate) struct ExportQuery {
+pub(super) struct ExportQuery {
     pub(super) client: Option<String>,
     pub(super) name: Option<String>,
     after: AccountCursor,
     rows: usize,
-    pub(crate) is_csv: bool,
+    pub(super) is_csv: bool,
 }
 
 /// A selected counter.
@@ -57,31 +60,21 @@ pub(super) struct Page<R> {
 }
 
 impl ExportQuery {
-    pub(super) fn new(query: &Query) -> ApiResult<Self> {
-        let is_csv = match query.text("format") {
-            None | Some("json") => false,
-            Some("csv") => true,
-            Some(found) => {
-                let message =
-                    format!("`format` must be `json` or `csv`, found `{}`", excerpt(found));
-                return Err(ApiError::bad_request(message));
-            }
-        };
-        if is_csv && query.text("limit").is_some() {
+    /// The export of balances has no other parameters.
+    pub(super) fn new(op: op::Balances) -> ApiResult<Self> {
+        let op::Balances { client, name, format, after, limit } = op;
+        let is_csv = format.as_deref() == Some("csv");
+        if is_csv && limit > 0 {
             let message =
                 "`limit` is the size of a page, and CSV has none; select a limit with `name`";
             return Err(ApiError::bad_request(message));
         }
         let invalid =
             || ApiError::bad_request("invalid `after`: pass the `next` value of the previous page");
-        let after = query.text("after").map(|it| AccountCursor::parse(it).ok_or_else(invalid));
-        Ok(Self {
-            client: query.text("client").map(str::to_owned),
-            name: query.text("name").map(str::to_owned),
-            after: after.transpose()?.unwrap_or_default(),
-            rows: if is_csv { CSV_ROWS_MAX } else { query.page_size()? },
-            is_csv,
-        })
+        let after = after.map(|it| AccountCursor::parse(&it).ok_or_else(invalid));
+        let default = if is_csv { CSV_ROWS_MAX } else { ROWS_DEFAULT };
+        let rows = if limit > 0 { limit } else { default };
+        Ok(Self { client, name, after: after.transpose()?.unwrap_or_default(), rows, is_csv })
     }
 
     fn is_wanted(&self, counter: &DurableCounter, limits: &Aliases) -> bool {
@@ -224,4 +217,18 @@ impl ClientHandler<'_> {
             (result, _) => result.map(|()| (Groups::ALL, None)),
         }
     }
+}
+
+pub(super) fn csv(text: String, warnings: &[String]) -> FullResponse {
+    let mut response = respond::text(StatusCode::OK, text);
+    for warning in warnings {
+        let printable = warning.replace(|c: char| !c.is_ascii_graphic(), " ");
+        if let Ok(value) = HeaderValue::try_from(printable) {
+            response.headers_mut().append("tollgate-warning", value);
+        }
+    }
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8"));
+    response
 }

@@ -7,47 +7,42 @@ use time::Date;
 use time::macros::{date, format_description};
 use time::util::days_in_year;
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
+use tollgate_admin_api::{op, usage_csv};
 use tollgate_config::excerpt;
 use tollgate_core::bucket::{Account, DAYS_MAX, Line, Span, Terms, WINDOWS_MAX, WindowTotal};
 use tollgate_core::limit::Day;
 use tollgate_core::time::Wall;
+use tollgate_service::respond::FullResponse;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format::rfc3339;
 
 use super::ClientHandler;
-use super::export::{ExportQuery, Exported};
+use super::export::{ExportQuery, Exported, csv};
 use crate::error::{ApiError, ApiResult};
-use crate::request::Query;
+use crate::request::{Call, Handle, json};
 use crate::warnings;
 
 /// In seconds.
 const HOUR: u64 = 3_600;
 
 /// The parameters of `GET /v1/usage/history`.
-pub(crate) struct HistoryQuery {
+struct HistoryQuery {
     /// `None` for all that is kept.
     period: Option<Range<Day>>,
     is_by_day: bool,
     /// Whether a window has a row for each tier and quota.
     is_by_tier: bool,
-    pub(crate) export: ExportQuery,
+    export: ExportQuery,
 }
 
 impl HistoryQuery {
-    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
-        let query =
-            Query::parse(query, &["period", "by", "client", "name", "format", "after", "limit"])?;
-        let by = query.text("by").unwrap_or("window");
-        if !["window", "day", "tier"].contains(&by) {
-            let message =
-                format!("`by` must be `window`, `day` or `tier`, found `{}`", excerpt(by));
-            return Err(ApiError::bad_request(message));
-        }
+    fn new(op: op::UsageHistory) -> ApiResult<Self> {
+        let op::UsageHistory { period, by, client, name, format, after, limit } = op;
         Ok(Self {
-            period: query.text("period").filter(|it| *it != "all").map(parse_period).transpose()?,
-            is_by_day: by == "day",
-            is_by_tier: by == "tier",
-            export: ExportQuery::new(&query)?,
+            period: period.as_deref().filter(|it| *it != "all").map(parse_period).transpose()?,
+            is_by_day: by.as_deref() == Some("day"),
+            is_by_tier: by.as_deref() == Some("tier"),
+            export: ExportQuery::new(op::Balances { client, name, format, after, limit })?,
         })
     }
 
@@ -65,9 +60,10 @@ impl HistoryQuery {
     }
 }
 
-impl ClientHandler<'_> {
-    /// One page of totals.
-    pub(crate) async fn history(&self, query: &HistoryQuery) -> ApiResult<UsageHistory> {
+/// One page of totals.
+impl Handle<op::UsageHistory> for ClientHandler<'_> {
+    async fn handle(self, op: op::UsageHistory, _: &Call) -> ApiResult<UsageHistory> {
+        let query = &HistoryQuery::new(op)?;
         let active = self.decider.snapshot();
         let now = self.decider.now().epoch;
         let mut export =
@@ -78,6 +74,13 @@ impl ClientHandler<'_> {
             .await?;
         let warnings = export.warnings().into_iter().chain(page.warnings).collect();
         Ok(UsageHistory { totals: page.rows, next: page.next, warnings })
+    }
+
+    fn encoder(op: &op::UsageHistory) -> fn(&UsageHistory) -> FullResponse {
+        match op.format.as_deref() {
+            Some("csv") => |page| csv(usage_csv::write(&page.totals), &page.warnings),
+            _ => json,
+        }
     }
 }
 

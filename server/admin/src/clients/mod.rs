@@ -7,8 +7,9 @@ mod export;
 mod history;
 #[cfg(test)]
 mod model_tests;
-pub(crate) mod request;
+mod request;
 
+use tollgate_admin_api::op::{self, UpdateClientRequest};
 use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients, TrailRow};
 use tollgate_auth::{Client, ProviderKind, QuotaOverride};
 use tollgate_config::{KeyQuotaText, excerpt};
@@ -19,12 +20,10 @@ use tollgate_service::decide::Decider;
 use tollgate_service::snapshot::Authorization;
 use tollgate_telemetry::time_format::rfc3339;
 
-pub(crate) use self::export::ExportQuery;
-pub(crate) use self::history::HistoryQuery;
-use self::request::{CreateClientRequest, UpdateClientRequest, client_name};
+use self::request::{apply, client_name, split};
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
-use crate::request::{Query, Write};
+use crate::request::{Call, Handle, Write};
 use crate::{caller, codes, warnings};
 
 /// Attempts for a change that conflicts with another.
@@ -37,32 +36,22 @@ pub(crate) struct ClientHandler<'a> {
     pub(crate) registry: &'a Registry,
 }
 
-impl ClientHandler<'_> {
-    pub(crate) fn list(&self, query: &str) -> ApiResult<Clients> {
-        let query = Query::parse(query, &["contains", "tier", "status", "after", "limit"])?;
-        let (part, tier, wanted) = (
-            query.text("contains").map(str::to_lowercase),
-            query.text("tier"),
-            query.text("status"),
-        );
-        if let Some(other) = wanted.filter(|it| !matches!(*it, "active" | "suspended")) {
-            return Err(ApiError::bad_request(format!(
-                "`status` must be `active` or `suspended`, found `{other}`"
-            )));
-        }
+impl Handle<op::ListClients> for ClientHandler<'_> {
+    async fn handle(self, op: op::ListClients, _: &Call) -> ApiResult<Clients> {
+        let part = op.contains.as_deref().map(str::to_lowercase);
         let active = self.decider.snapshot();
-        let tier = tier.map(|tier| active.authorization.renames.tiers.current(tier));
+        let tier = op.tier.as_deref().map(|tier| active.authorization.renames.tiers.current(tier));
         let is_match = |client: &Client| {
             let labels = client.labels.iter().map(|(name, value)| format!("{name}={value}"));
             let mut texts = std::iter::once(client.name.to_string()).chain(labels);
             tier.is_none_or(|tier| client.tier.as_deref() == Some(tier))
-                && wanted.is_none_or(|wanted| wanted == status(client))
+                && op.status.as_ref().is_none_or(|wanted| wanted == status(client))
                 && part
                     .as_ref()
                     .is_none_or(|part| texts.any(|text| text.to_lowercase().contains(part)))
         };
         let (clients, has_more) =
-            self.registry.list_clients(query.text("after"), query.page_size()?, is_match);
+            self.registry.list_clients(op.after.as_deref(), op.limit, is_match);
         Ok(Clients {
             next: clients.last().filter(|_| has_more).map(|client| client.name.to_string()),
             clients: clients.iter().map(|client| self.row(client)).collect(),
@@ -70,8 +59,11 @@ impl ClientHandler<'_> {
             end_with_node: !self.registry.is_durable(),
         })
     }
+}
 
-    pub(crate) fn show(&self, name: &str) -> ApiResult<ClientRow> {
+impl Handle<op::ShowClient> for ClientHandler<'_> {
+    async fn handle(self, op: op::ShowClient, _: &Call) -> ApiResult<ClientRow> {
+        let name = &op.name;
         let (client, _) = self.registry.get_client(name).ok_or_else(|| unknown(name))?;
         let row = |TrailEntry { at, who, action, detail }| TrailRow {
             at: rfc3339(at),
@@ -84,13 +76,11 @@ impl ClientHandler<'_> {
             ..self.row(&client)
         })
     }
+}
 
-    pub(crate) async fn create(
-        &self,
-        write: Write<'_>,
-        request: CreateClientRequest,
-    ) -> ApiResult<ClientChanged> {
-        let (name, change) = request.split()?;
+impl Handle<op::CreateClient> for ClientHandler<'_> {
+    async fn handle(self, op: op::CreateClient, call: &Call) -> ApiResult<ClientChanged> {
+        let (name, change) = split(op.body)?;
         let create = |before: Option<&Client>, notes: &mut Vec<String>| match before {
             None => self.new_client(&name, change.clone(), notes).map(Some),
             Some(_) => Err(ApiError::conflict(format!(
@@ -98,25 +88,47 @@ impl ClientHandler<'_> {
                 excerpt(&name)
             ))),
         };
-        self.edit(write, &name, create).await
+        self.edit(call.write(op.dry_run), &name, create).await
     }
+}
 
-    pub(crate) async fn upsert(
-        &self,
-        write: Write<'_>,
-        name: &str,
-        change: UpdateClientRequest,
-    ) -> ApiResult<ClientChanged> {
-        let name = client_name(name.to_owned())?;
+impl Handle<op::UpsertClient> for ClientHandler<'_> {
+    async fn handle(self, op: op::UpsertClient, call: &Call) -> ApiResult<ClientChanged> {
+        let change = op.body;
+        let name = client_name(op.name)?;
         let upsert = |before: Option<&Client>, notes: &mut Vec<String>| match before {
             None => self.new_client(&name, change.clone(), notes).map(Some),
             Some(client) => {
-                change.apply_to(client.clone(), &self.decider.active().authorization).map(Some)
+                apply(&change, client.clone(), &self.decider.active().authorization).map(Some)
             }
         };
-        self.edit(write, &name, upsert).await
+        self.edit(call.write(op.dry_run), &name, upsert).await
     }
+}
 
+impl Handle<op::ChangeClient> for ClientHandler<'_> {
+    async fn handle(self, op: op::ChangeClient, call: &Call) -> ApiResult<ClientChanged> {
+        let name = &op.name;
+        let active = self.decider.snapshot();
+        let update = |before: Option<&Client>, _: &mut Vec<String>| {
+            apply(&op.body, before.ok_or_else(|| unknown(name))?.clone(), &active.authorization)
+                .map(Some)
+        };
+        self.edit(call.write(op.dry_run), name, update).await
+    }
+}
+
+impl Handle<op::DeleteClient> for ClientHandler<'_> {
+    async fn handle(self, op: op::DeleteClient, call: &Call) -> ApiResult<ClientChanged> {
+        let name = &op.name;
+        let delete = |before: Option<&Client>, _: &mut Vec<String>| {
+            before.map(|_| None).ok_or_else(|| unknown(name))
+        };
+        self.edit(call.write(op.dry_run), name, delete).await
+    }
+}
+
+impl ClientHandler<'_> {
     fn new_client(
         &self,
         name: &str,
@@ -133,32 +145,11 @@ impl ClientHandler<'_> {
             );
         }
         let created = self.decider.ledger().wall();
-        change.apply_to(
+        apply(
+            &change,
             Client { name: name.into(), created, ..Client::default() },
             &active.authorization,
         )
-    }
-
-    pub(crate) async fn update(
-        &self,
-        write: Write<'_>,
-        name: &str,
-        change: UpdateClientRequest,
-    ) -> ApiResult<ClientChanged> {
-        let active = self.decider.snapshot();
-        let update = |before: Option<&Client>, _: &mut Vec<String>| {
-            change
-                .apply_to(before.ok_or_else(|| unknown(name))?.clone(), &active.authorization)
-                .map(Some)
-        };
-        self.edit(write, name, update).await
-    }
-
-    pub(crate) async fn delete(&self, write: Write<'_>, name: &str) -> ApiResult<ClientChanged> {
-        let delete = |before: Option<&Client>, _: &mut Vec<String>| {
-            before.map(|_| None).ok_or_else(|| unknown(name))
-        };
-        self.edit(write, name, delete).await
     }
 
     /// Replaces a record by compare-and-swap. `None` stands for no record, and `edit` may add warnings.

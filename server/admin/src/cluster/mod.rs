@@ -8,19 +8,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::StatusCode;
-use serde::Deserialize;
+use tollgate_admin_api::endpoint::Operation as _;
+use tollgate_admin_api::op::{self, ClusterRequest};
 use tollgate_admin_api::view::{ClusterChanged, ClusterView};
 use tollgate_raft::backup::Source;
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection};
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_service::decision_api::json::Object;
-use tollgate_service::respond::{self, FullResponse};
+use tollgate_service::respond::FullResponse;
 
 use crate::codes;
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, Write};
+use crate::request::{Write, json};
 
 /// The cluster operations behind the admin API.
 pub trait ClusterAdmin: Send + Sync {
@@ -57,41 +56,12 @@ pub trait ClusterAdmin: Send + Sync {
 /// Answers another member's query with JSON, or says why not.
 pub type InspectFn = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
 
-/// The body of `POST /v1/cluster`. Set exactly one field.
-#[derive(Clone, Debug, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ClusterChange"))]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub(crate) enum ClusterRequest {
-    /// Allows the node with this name to join as a new member, or cancels its removal.
-    Add(String),
-    /// Removes the member with this name, or withdraws its invitation. With `cluster.replicas`,
-    /// the member stays in `members` until its replicas have moved.
-    Remove(String),
-    /// Transfers the leadership of a Raft group to a member.
-    Transfer {
-        /// The group's number. Group 0 stores the membership.
-        group: u32,
-        /// The member's name.
-        to: String,
-    },
-    /// Writes the state of every group to this directory on the node's machine. The directory must
-    /// be empty or not exist. Only over the admin socket.
-    Snapshot(PathBuf),
-}
-
-/// Applies the change in `body`, or only validates it.
+/// Applies a change, or only validates it.
 pub(crate) async fn change(
     cluster: &dyn ClusterAdmin,
     write: Write<'_>,
-    body: &[u8],
+    request: ClusterRequest,
 ) -> ApiResult<ClusterChanged> {
-    let Object(request): Object<ClusterRequest> =
-        serde_json::from_slice(body).map_err(|error| {
-            ApiError::bad_request(format!(
-                "invalid request body: {error}; the body accepts one of the fields `add`, \
-                 `remove`, `transfer` and `snapshot`"
-            ))
-        })?;
     let (change, resource, after) = match request {
         ClusterRequest::Add(name) => {
             (ClusterChange::Invite(name.clone()), name, "is invited to join the cluster".to_owned())
@@ -149,16 +119,12 @@ pub async fn snapshot_at_startup(
 ) -> Option<FullResponse> {
     let Ok(ClusterRequest::Snapshot(dir)) = serde_json::from_slice(body) else { return None };
     let result = async {
-        let dry_run = Query::parse(query, &["dry_run"])?.flag("dry_run")?;
+        let dry_run = op::ChangeCluster::parse("", query, body)?.dry_run;
         let write = Write { actor: &Actor::Socket { uid }, dry_run };
         let copy = Box::pin(cluster.snapshot(dir.clone()));
-        let saved = snapshot(copy, &cluster.status().name, write, &dir).await?;
-        serde_json::to_vec(&saved).map_err(|error| ApiError::internal(error.to_string()))
+        snapshot(copy, &cluster.status().name, write, &dir).await
     };
-    Some(match result.await {
-        Ok(body) => respond::json(StatusCode::OK, body),
-        Err(error) => error.to_response(),
-    })
+    Some(result.await.map_or_else(|error| error.to_response(), |saved| json(&saved)))
 }
 
 /// Checks the request, and then awaits `copy`.

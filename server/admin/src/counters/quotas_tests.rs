@@ -17,6 +17,7 @@ use tollgate_testing::block_on::BlockOn as _;
 use super::*;
 use crate::counters::{Search, usage};
 use crate::fixture::Fixture;
+use crate::fixture::direct::with_query;
 
 const FILE: &str = "
 limits:
@@ -77,7 +78,9 @@ fn found(fixture: &Fixture, search: Search) -> Vec<(String, u64, u64)> {
 
 /// The number of each limit and what is left of it.
 fn used(fixture: &Fixture, query: &str) -> Vec<(u64, u64)> {
-    let usage = usage::page(fixture.api.counters(), query, usage::PAGE_ROWS).block_on().unwrap();
+    let usage = usage::page(fixture.api.counters(), with_query(query), usage::PAGE_ROWS)
+        .block_on()
+        .unwrap();
     usage.limits.iter().map(|row| (row.number, row.remaining)).collect()
 }
 
@@ -104,8 +107,9 @@ fn user_is_counted_under_keys_client() {
     let (issuing, now) = (IssueSettings::default(), fixture.decider.clock().wall());
     fixture.registry.create_key(&issuing, spec, now).block_on().unwrap();
     spend(&fixture, "plan", "acme", Some("large"), 4);
-    let usage =
-        usage::page(fixture.api.counters(), "user=ann", usage::PAGE_ROWS).block_on().unwrap();
+    let usage = usage::page(fixture.api.counters(), with_query("user=ann"), usage::PAGE_ROWS)
+        .block_on()
+        .unwrap();
     let rows: Vec<_> = usage.limits.iter().map(|row| (&*row.of, row.remaining)).collect();
     assert_eq!(rows, [("client=acme", 96)]);
 }
@@ -141,7 +145,7 @@ fn usage_pages_list_every_counter_once() {
     spend(&fixture, "plan", &"long".repeat(70), None, 1);
     let (mut rows, mut query, mut warnings) = (Vec::new(), "tier=large".to_owned(), Vec::new());
     loop {
-        let page = usage::page(fixture.api.counters(), &query, 10).block_on().unwrap();
+        let page = usage::page(fixture.api.counters(), with_query(&query), 10).block_on().unwrap();
         assert_eq!(page.is_cut, Some(page.next.is_some()));
         rows.extend(page.limits.into_iter().map(|row| (row.of, row.number)));
         warnings.extend(page.warnings);
@@ -222,8 +226,9 @@ fn running_penalty_delays_the_reset() {
     let file = "limits: {plan: {by: [client], rate: 1/1s, penalty: {max: 5m}}}";
     testing::load(&fixture.decider, &SharedAuthState::none(), file);
     (0..6).for_each(|_| spend(&fixture, "plan", "ann", None, 1));
-    let usage =
-        usage::page(fixture.api.counters(), "client=ann", usage::PAGE_ROWS).block_on().unwrap();
+    let usage = usage::page(fixture.api.counters(), with_query("client=ann"), usage::PAGE_ROWS)
+        .block_on()
+        .unwrap();
     assert!(usage.limits[0].reset_after_seconds > 8.0, "{usage:?}");
     let search = Search { limit: 1, ..Search::default() };
     let found = fixture.api.counters().find(&search).block_on().unwrap();

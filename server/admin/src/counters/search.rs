@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use tollgate_admin_api::op;
 use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::{Activity, CounterRow, NearCounter};
 use tollgate_core::descriptor::Entry;
@@ -9,7 +10,7 @@ use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 
 use crate::error::ApiResult;
-use crate::request::{Query, parse_counter_key};
+use crate::request::parse_counter_key;
 
 /// A filter for counters, and the page to return.
 #[derive(Clone, Debug, Default)]
@@ -42,16 +43,10 @@ pub(crate) enum SortBy {
 }
 
 impl Search {
-    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
-        let query = Query::parse(query, &["domain", "contains", "over", "limit", "after"])?;
-        Ok(Self {
-            domain: query.text("domain").map(str::to_owned),
-            contains: query.text("contains").map(str::to_owned),
-            over: query.flag("over")?,
-            after: query.text("after").map(parse_counter_key).transpose()?,
-            limit: query.scanned_page_size()?,
-            ..Self::default()
-        })
+    pub(crate) fn new(op: op::FindCounters) -> ApiResult<Self> {
+        let op::FindCounters { domain, contains, over, after, limit } = op;
+        let after = after.as_deref().map(parse_counter_key).transpose()?;
+        Ok(Self { domain, contains, over, after, limit, ..Self::default() })
     }
 
     /// Includes the counters that members denied recently, and warns if some may be missing.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tollgate_admin_api::endpoint::Operation as _;
+use tollgate_admin_api::op;
 use tollgate_admin_api::query::parse_key;
 use tollgate_config::ResponseOptions;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
@@ -17,6 +19,7 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
+use crate::fixture::direct::with_query;
 use crate::request::ROWS_MAX;
 
 const SECRET: KeySecret = KeySecret::new([5; 16]);
@@ -105,9 +108,9 @@ fn one_scan_fills_a_large_page() {
     for user in 0..=ROWS_MAX {
         hit(&decider, "d", &user.to_string(), 1);
     }
-    let page = find(&decider, &Search::parse("limit=20000").unwrap());
+    let page = find(&decider, &Search::new(with_query("limit=20000")).unwrap());
     assert_eq!((page.counters.len(), page.next), (ROWS_MAX + 1, None));
-    assert!(Search::parse("limit=20001").is_err());
+    assert!(op::FindCounters::parse("", "limit=20001", b"").is_err());
 }
 
 #[test]

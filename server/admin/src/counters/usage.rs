@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{CounterRow, Usage, UsageRow};
 use tollgate_auth::{Identity, LimitAttribute, RouteLimit};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
@@ -20,7 +21,7 @@ use super::quotas::{self, Caller, Owner};
 use super::{CounterHandler, Search, format_entries, label_contains};
 use crate::error::{ApiError, ApiResult};
 use crate::limits::{Reading, has_response_cost, with_credits};
-use crate::request::{Query, ROWS_MAX, parse_counter_key};
+use crate::request::{ROWS_MAX, parse_counter_key};
 use crate::warnings;
 
 /// Live counters of one page. Each page scans all counters and API keys, so pages are large.
@@ -38,12 +39,11 @@ struct Selection<'a> {
 /// Every named limit that counts this client or user, with the numbers of its tier and its key.
 pub(crate) async fn page(
     counters: CounterHandler<'_>,
-    query: &str,
+    op: op::Usage,
     rows: usize,
 ) -> ApiResult<Usage> {
-    let query = Query::parse(query, &["client", "user", "tier", "after"])?;
-    let (client, user, tier) = (query.text("client"), query.text("user"), query.text("tier"));
-    let after = query.text("after").map(parse_counter_key).transpose()?;
+    let (client, user, tier) = (op.client.as_deref(), op.user.as_deref(), op.tier.as_deref());
+    let after = op.after.as_deref().map(parse_counter_key).transpose()?;
     let owner = match (client, user) {
         (Some(client), None) => Owner::default().with(&LimitAttribute::Client, client),
         (None, Some(user)) => Owner::default().with(&LimitAttribute::User, user),

@@ -31,10 +31,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::limits::{Reading, with_credits};
 use crate::{blocks, caller, upstreams, warnings};
 
-/// Explains the request in `body`, a [`ExplainInput`] in JSON.
-pub(crate) async fn explain(decider: &Decider, body: &[u8]) -> ApiResult<ExplainedRequest> {
-    let input: ExplainInput = serde_json::from_slice(body)
-        .map_err(|error| ApiError::bad_request(format!("invalid request body: {error}")))?;
+pub(crate) async fn explain(decider: &Decider, input: ExplainInput) -> ApiResult<ExplainedRequest> {
     let (scheme, host, target) = split_url(&input.url)?;
     // As with curl, the header replaces the URL's host.
     let host_header = input.headers.iter().find(|one| one.name.eq_ignore_ascii_case("host"));

@@ -10,16 +10,16 @@ use tollgate_proto::v1::{
     self, Counter, FieldError, FieldErrorKind, GetCounterRequest, ListCountersRequest,
     ListCountersResponse, ResetCounterRequest, TopCountersRequest, top_counters_request,
 };
-use tollgate_registry::access::Actor;
 use tollgate_service::decision_api::DecisionApiError;
 
 use super::{RpcResult, count};
 use crate::api::Api;
 use crate::counters::{Search, SortBy};
-use crate::request::{ROWS_DEFAULT, TOP_ROWS_DEFAULT, Write, non_empty};
+use crate::request::{Call, ROWS_DEFAULT, TOP_ROWS_DEFAULT, non_empty};
 
 pub(super) async fn list(
     api: &Api,
+    _: &Call,
     message: ListCountersRequest,
 ) -> RpcResult<ListCountersResponse> {
     let ListCountersRequest { domain, contains, over, page_size, page_token } = message;
@@ -30,7 +30,11 @@ pub(super) async fn list(
     Ok(page(api.find_counters(search).await?))
 }
 
-pub(super) async fn top(api: &Api, message: TopCountersRequest) -> RpcResult<ListCountersResponse> {
+pub(super) async fn top(
+    api: &Api,
+    _: &Call,
+    message: TopCountersRequest,
+) -> RpcResult<ListCountersResponse> {
     use top_counters_request::By as WireBy;
     let by = match WireBy::try_from(message.by) {
         Ok(WireBy::Unspecified | WireBy::Hits) => SortBy::Hits,
@@ -41,18 +45,18 @@ pub(super) async fn top(api: &Api, message: TopCountersRequest) -> RpcResult<Lis
     Ok(page(api.counters().top(by, count).await?))
 }
 
-pub(super) async fn show(api: &Api, message: GetCounterRequest) -> RpcResult<Counter> {
+pub(super) async fn show(api: &Api, _: &Call, message: GetCounterRequest) -> RpcResult<Counter> {
     let row = api.counters().show(key(&message.key, "key")?).await?;
     row.map(counter).ok_or(DecisionApiError::NoCounter(message.key))
 }
 
 pub(super) async fn reset(
     api: &Api,
-    actor: &Actor,
+    call: &Call,
     message: ResetCounterRequest,
 ) -> RpcResult<Counter> {
     let key = key(&message.key, "key")?;
-    let row = api.counters().reset(Write { actor, dry_run: message.dry_run }, key).await?;
+    let row = api.counters().reset(call.write(message.dry_run), key).await?;
     row.map(counter).ok_or(DecisionApiError::NoCounter(message.key))
 }
 

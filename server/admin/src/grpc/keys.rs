@@ -1,114 +1,106 @@
 //! API keys and revocations over gRPC: converts messages to and from the JSON API's types.
 
-use std::collections::BTreeMap;
-
+use tollgate_admin_api::op::{self, RequestedStatus};
 use tollgate_admin_api::view::{KeyIssued, KeyRow, RevocationChanged};
 use tollgate_auth::KeyStatus;
-use tollgate_config::{KeyQuotaText, excerpt};
 use tollgate_proto::v1::{
     self, ApiKey, ApiKeyIssued, ApiKeyStatus, CreateApiKeyRequest, ForgetApiKeyRequest,
     GetApiKeyRequest, ListApiKeysRequest, ListApiKeysResponse, Revocation, RevokeTokensRequest,
     RotateApiKeyRequest, UpdateApiKeyRequest,
 };
-use tollgate_registry::access::Actor;
-use tonic::Request;
 
 use super::{RpcResult, count};
 use crate::api::Api;
 use crate::error::{ApiError, ApiResult};
-use crate::keys::{
-    CreateKeyRequest, KeyFilter, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
-};
-use crate::request::{ROWS_DEFAULT, Write, non_empty};
-use crate::revocations;
+use crate::request::{Call, Handle as _, ROWS_DEFAULT, non_empty};
 
-pub(super) fn list(api: &Api, message: ListApiKeysRequest) -> RpcResult<ListApiKeysResponse> {
-    let count = count(message.page_size, ROWS_DEFAULT, "page_size")?;
-    let filter = KeyFilter {
+pub(super) async fn list(
+    api: &Api,
+    call: &Call,
+    message: ListApiKeysRequest,
+) -> RpcResult<ListApiKeysResponse> {
+    let limit = count(message.page_size, ROWS_DEFAULT, "page_size")?;
+    let op = op::ListKeys {
         client: non_empty(message.client),
         contains: non_empty(message.contains),
-        status: status(message.status)?.map(KeyStatus::from),
+        status: status(message.status)?.map(|it| KeyStatus::from(it).as_str().to_owned()),
         after: non_empty(message.page_token),
-        count,
+        limit,
     };
-    let page = api.keys().list(&filter);
+    let page = api.keys().handle(op, call).await?;
     Ok(ListApiKeysResponse {
         keys: page.keys.into_iter().map(key).collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
 }
 
-pub(super) fn show(api: &Api, message: &GetApiKeyRequest) -> RpcResult<ApiKey> {
-    Ok(key(api.keys().show(&message.id)?))
+pub(super) async fn show(api: &Api, call: &Call, message: GetApiKeyRequest) -> RpcResult<ApiKey> {
+    Ok(key(api.keys().handle(op::ShowKey { id: message.id }, call).await?))
 }
 
 pub(super) async fn create(
     api: &Api,
-    actor: &Actor,
-    call: Request<CreateApiKeyRequest>,
+    call: &Call,
+    message: CreateApiKeyRequest,
 ) -> RpcResult<ApiKeyIssued> {
-    let (metadata, _, message) = call.into_parts();
-    let request = CreateKeyRequest {
+    let body = op::CreateKeyRequest {
         client: message.client,
         name: message.name,
         user: message.user,
         tier: message.tier,
         roles: message.roles,
         scopes: message.scopes,
-        limits: rates(message.limits)?,
+        limits: message.limits,
         expires_seconds: message.expires_seconds,
         idempotency_key: message.idempotency_key,
     };
-    let write = Write { actor, dry_run: message.dry_run };
-    Ok(issued(api.keys().create(write, &metadata.into_headers(), request).await?))
+    Ok(issued(api.keys().handle(op::CreateKey { dry_run: message.dry_run, body }, call).await?))
 }
 
 pub(super) async fn rotate(
     api: &Api,
-    actor: &Actor,
-    call: Request<RotateApiKeyRequest>,
+    call: &Call,
+    message: RotateApiKeyRequest,
 ) -> RpcResult<ApiKeyIssued> {
-    let (metadata, _, message) = call.into_parts();
     let RotateApiKeyRequest { id, overlap_seconds, dry_run, idempotency_key } = message;
-    let request = RotateKeyRequest { overlap_seconds, idempotency_key };
-    let write = Write { actor, dry_run };
-    Ok(issued(api.keys().rotate(write, &metadata.into_headers(), &id, request).await?))
+    let body = op::RotateKeyRequest { overlap_seconds, idempotency_key };
+    Ok(issued(api.keys().handle(op::RotateKey { id, dry_run, body }, call).await?))
 }
 
 pub(super) async fn update(
     api: &Api,
-    actor: &Actor,
+    call: &Call,
     message: UpdateApiKeyRequest,
 ) -> RpcResult<ApiKey> {
-    let request = UpdateKeyRequest {
+    let body = op::UpdateKeyRequest {
         name: message.name,
         tier: message.tier,
         roles: message.roles.map(|roles| roles.texts),
         scopes: message.scopes.map(|scopes| scopes.texts),
-        limits: message.limits.map(|limits| rates(limits.rates)).transpose()?,
+        limits: message.limits.map(|limits| limits.rates),
         expires_seconds: message.expires_seconds,
         status: status(message.status)?,
     };
-    let write = Write { actor, dry_run: message.dry_run };
-    let changed = api.keys().update(write, &message.id, request).await?;
+    let op = op::ChangeKey { id: message.id, dry_run: message.dry_run, body };
+    let changed = api.keys().handle(op, call).await?;
     Ok(key(changed.after.unwrap_or(changed.before)))
 }
 
 pub(super) async fn delete(
     api: &Api,
-    actor: &Actor,
+    call: &Call,
     message: ForgetApiKeyRequest,
 ) -> RpcResult<ApiKey> {
     let ForgetApiKeyRequest { id, dry_run } = message;
-    Ok(key(api.keys().delete(Write { actor, dry_run }, &id).await?.before))
+    Ok(key(api.keys().handle(op::ForgetKey { id, dry_run }, call).await?.before))
 }
 
 pub(super) async fn revoke(
     api: &Api,
-    actor: &Actor,
+    call: &Call,
     message: RevokeTokensRequest,
 ) -> RpcResult<Revocation> {
-    let request = revocations::RevokeRequest {
+    let body = op::RevokeRequest {
         issuer: message.issuer,
         token: message.token,
         user: message.user,
@@ -116,7 +108,7 @@ pub(super) async fn revoke(
         expires_seconds: message.expires_seconds,
     };
     let RevocationChanged { revocation: row, warnings, .. } =
-        api.revocations().create(Write { actor, dry_run: message.dry_run }, request).await?;
+        api.revocations().handle(op::Revoke { dry_run: message.dry_run, body }, call).await?;
     Ok(Revocation {
         issuer: row.issuer,
         token: row.token.unwrap_or_default(),
@@ -125,16 +117,6 @@ pub(super) async fn revoke(
         ends_at: row.ends_at.unwrap_or_default(),
         warnings,
     })
-}
-
-fn rates(texts: BTreeMap<String, String>) -> ApiResult<BTreeMap<String, KeyQuotaText>> {
-    let rate = |(limit, text): (String, String)| {
-        let rate = text.parse::<KeyQuotaText>().map_err(|message| {
-            ApiError::bad_request(message).at(&format!("limits.{}", excerpt(&limit)))
-        });
-        Ok((limit, rate?))
-    };
-    texts.into_iter().map(rate).collect()
 }
 
 fn status(number: i32) -> ApiResult<Option<RequestedStatus>> {

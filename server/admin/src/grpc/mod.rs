@@ -1,8 +1,7 @@
 //! `tollgate.v1.Admin`: counters, reservations and API keys over gRPC, by the same code as over
 //! JSON.
 //!
-//! It trusts the caller in the request's extensions: the role was checked beforehand against the
-//! endpoint table.
+//! It trusts its caller: the listener has checked the role that the operation declares.
 
 mod counters;
 mod keys;
@@ -12,115 +11,58 @@ pub(crate) mod tests;
 
 use std::sync::Arc;
 
+use tollgate_admin_api::endpoint::Endpoint;
 use tollgate_proto::v1::admin_server::Admin;
-use tollgate_proto::v1::{
-    ApiKey, ApiKeyIssued, Counter, CreateApiKeyRequest, FieldError, FieldErrorKind,
-    ForgetApiKeyRequest, GetApiKeyRequest, GetCounterRequest, ListApiKeysRequest,
-    ListApiKeysResponse, ListCountersRequest, ListCountersResponse, ListReservationsRequest,
-    ListReservationsResponse, ReleaseReservationsRequest, ReleaseReservationsResponse,
-    ResetCounterRequest, Revocation, RevokeTokensRequest, RotateApiKeyRequest, TopCountersRequest,
-    UpdateApiKeyRequest,
-};
-use tollgate_registry::access::{Actor, Caller};
+use tollgate_proto::v1::{self, FieldError, FieldErrorKind};
 use tollgate_service::decision_api::DecisionApiError;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status};
 
 use crate::api::Api;
-use crate::endpoints::AdminOp;
-use crate::request::ROWS_MAX;
+use crate::request::{Call, ROWS_MAX};
 
 type RpcResult<T> = Result<T, DecisionApiError>;
 type Reply<T> = Result<Response<T>, Status>;
 
-pub(crate) struct GrpcService(pub(crate) Arc<Api>);
-
-#[tonic::async_trait]
-impl Admin for GrpcService {
-    async fn list_counters(
-        &self,
-        request: Request<ListCountersRequest>,
-    ) -> Reply<ListCountersResponse> {
-        handle(counters::list(&self.0, request.into_inner())).await
-    }
-
-    async fn top_counters(
-        &self,
-        request: Request<TopCountersRequest>,
-    ) -> Reply<ListCountersResponse> {
-        handle(counters::top(&self.0, request.into_inner())).await
-    }
-
-    async fn get_counter(&self, request: Request<GetCounterRequest>) -> Reply<Counter> {
-        handle(counters::show(&self.0, request.into_inner())).await
-    }
-
-    async fn reset_counter(&self, request: Request<ResetCounterRequest>) -> Reply<Counter> {
-        handle(counters::reset(&self.0, &actor(&request)?, request.into_inner())).await
-    }
-
-    async fn list_reservations(
-        &self,
-        request: Request<ListReservationsRequest>,
-    ) -> Reply<ListReservationsResponse> {
-        handle(reservations::list(&self.0, request.into_inner())).await
-    }
-
-    async fn release_reservations(
-        &self,
-        request: Request<ReleaseReservationsRequest>,
-    ) -> Reply<ReleaseReservationsResponse> {
-        handle(reservations::release(&self.0, &actor(&request)?, request.into_inner())).await
-    }
-
-    async fn list_api_keys(
-        &self,
-        request: Request<ListApiKeysRequest>,
-    ) -> Reply<ListApiKeysResponse> {
-        handle(async {
-            self.0.catch_up(AdminOp::ListKeys).await?;
-            keys::list(&self.0, request.into_inner())
-        })
-        .await
-    }
-
-    async fn get_api_key(&self, request: Request<GetApiKeyRequest>) -> Reply<ApiKey> {
-        handle(async {
-            self.0.catch_up(AdminOp::ShowKey).await?;
-            keys::show(&self.0, request.get_ref())
-        })
-        .await
-    }
-
-    async fn create_api_key(&self, request: Request<CreateApiKeyRequest>) -> Reply<ApiKeyIssued> {
-        handle(keys::create(&self.0, &actor(&request)?, request)).await
-    }
-
-    async fn rotate_api_key(&self, request: Request<RotateApiKeyRequest>) -> Reply<ApiKeyIssued> {
-        handle(keys::rotate(&self.0, &actor(&request)?, request)).await
-    }
-
-    async fn update_api_key(&self, request: Request<UpdateApiKeyRequest>) -> Reply<ApiKey> {
-        handle(keys::update(&self.0, &actor(&request)?, request.into_inner())).await
-    }
-
-    async fn forget_api_key(&self, request: Request<ForgetApiKeyRequest>) -> Reply<ApiKey> {
-        handle(keys::delete(&self.0, &actor(&request)?, request.into_inner())).await
-    }
-
-    async fn revoke_tokens(&self, request: Request<RevokeTokensRequest>) -> Reply<Revocation> {
-        handle(keys::revoke(&self.0, &actor(&request)?, request.into_inner())).await
-    }
+/// Serves one authorized call.
+pub(crate) struct GrpcService {
+    pub(crate) api: Arc<Api>,
+    pub(crate) endpoint: &'static Endpoint,
+    pub(crate) call: Call,
 }
 
-/// Runs a call; a panic fails this call only.
-async fn handle<T>(call: impl Future<Output = RpcResult<T>>) -> Reply<T> {
-    Ok(Response::new(catch_panic_async(call, || Err(DecisionApiError::Internal)).await?))
+/// Implements each method by its adapter. A panic fails only its own call.
+macro_rules! adapters {
+    ($($method:ident($message:ident) -> $reply:ident = $adapter:path;)+) => {
+        #[tonic::async_trait]
+        impl Admin for GrpcService {$(
+            async fn $method(&self, request: Request<v1::$message>) -> Reply<v1::$reply> {
+                let reply = async {
+                    self.api.catch_up(self.endpoint).await?;
+                    $adapter(&self.api, &self.call, request.into_inner()).await
+                };
+                let reply = catch_panic_async(reply, || Err(DecisionApiError::Internal));
+                Ok(Response::new(reply.await?))
+            }
+        )+}
+    };
 }
 
-fn actor<M>(request: &Request<M>) -> RpcResult<Actor> {
-    let caller: &Caller = request.extensions().get().ok_or(DecisionApiError::Internal)?;
-    Ok(caller.actor.clone())
+adapters! {
+    list_counters(ListCountersRequest) -> ListCountersResponse = counters::list;
+    top_counters(TopCountersRequest) -> ListCountersResponse = counters::top;
+    get_counter(GetCounterRequest) -> Counter = counters::show;
+    reset_counter(ResetCounterRequest) -> Counter = counters::reset;
+    list_reservations(ListReservationsRequest) -> ListReservationsResponse = reservations::list;
+    release_reservations(ReleaseReservationsRequest) -> ReleaseReservationsResponse
+        = reservations::release;
+    list_api_keys(ListApiKeysRequest) -> ListApiKeysResponse = keys::list;
+    get_api_key(GetApiKeyRequest) -> ApiKey = keys::show;
+    create_api_key(CreateApiKeyRequest) -> ApiKeyIssued = keys::create;
+    rotate_api_key(RotateApiKeyRequest) -> ApiKeyIssued = keys::rotate;
+    update_api_key(UpdateApiKeyRequest) -> ApiKey = keys::update;
+    forget_api_key(ForgetApiKeyRequest) -> ApiKey = keys::delete;
+    revoke_tokens(RevokeTokensRequest) -> Revocation = keys::revoke;
 }
 
 /// A row count; 0 means absent on the wire.

@@ -2,42 +2,43 @@
 
 use std::time::Duration;
 
+use tollgate_admin_api::op::ReleaseRequest;
 use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_proto::v1::{
     self, Hold, ListReservationsRequest, ListReservationsResponse, ReleaseReservationsRequest,
     ReleaseReservationsResponse, Reservation, ReservationFilter,
 };
-use tollgate_registry::access::Actor;
 
 use super::{RpcResult, count};
 use crate::api::Api;
-use crate::request::{ROWS_DEFAULT, Write, non_empty};
-use crate::reservations::{self, ReleaseRequest, Search};
+use crate::request::{Call, ROWS_DEFAULT, non_empty};
+use crate::reservations::{self, Search};
 
 pub(super) async fn list(
     api: &Api,
+    _: &Call,
     message: ListReservationsRequest,
 ) -> RpcResult<ListReservationsResponse> {
     let count = count(message.page_size, ROWS_DEFAULT, "page_size")?;
     let after = non_empty(message.page_token.as_str()).map(reservations::parse_id).transpose()?;
     let filter = request(message.filter, Vec::new());
-    let search = Search { after, limit: count, ..filter.search()? };
+    let search = Search { after, limit: count, ..reservations::search(&filter)? };
     let Reservations { reservations, next } =
         reservations::find(&api.node.decider, &search).await?;
     Ok(ListReservationsResponse {
         reservations: reservations.into_iter().map(reservation).collect(),
         next_page_token: next.unwrap_or_default(),
-        warnings: filter.warnings(),
+        warnings: reservations::warnings(&filter),
     })
 }
 
 pub(super) async fn release(
     api: &Api,
-    actor: &Actor,
+    call: &Call,
     message: ReleaseReservationsRequest,
 ) -> RpcResult<ReleaseReservationsResponse> {
     let ReleaseReservationsRequest { ids, filter, dry_run } = message;
-    let write = Write { actor, dry_run };
+    let write = call.write(dry_run);
     let ReservationsReleased { released, more, warnings, .. } =
         reservations::release(&api.node.decider, write, request(filter, ids)).await?;
     let released = released.into_iter().map(reservation).collect();

@@ -6,6 +6,8 @@ use http::header::CONTENT_TYPE;
 use http_body_util::Full;
 use prost::Message;
 use tokio::runtime::LocalOptions;
+use tollgate_admin_api::endpoint::Endpoint;
+use tollgate_admin_api::op::endpoints;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_proto::v1::{
     ApiKey, ApiKeyIssued, ApiKeyStatus, Counter, CreateApiKeyRequest, ForgetApiKeyRequest,
@@ -20,7 +22,6 @@ use tollgate_testing::logs::capture_logs;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use crate::fixture::{Fixture, request};
 
 const SERVICE: &str = include_str!("../../../../proto/tollgate/v1/admin.proto");
@@ -178,7 +179,7 @@ fn reason(status: &Status) -> String {
 }
 
 fn rpc_endpoints() -> impl Iterator<Item = (&'static str, &'static Endpoint)> {
-    ENDPOINTS.iter().filter_map(|endpoint| Some((endpoint.rpc?, endpoint)))
+    endpoints().filter_map(|endpoint| Some((endpoint.rpc()?, endpoint)))
 }
 
 #[test]
@@ -194,7 +195,7 @@ fn every_method_matches_access_table() {
                 let code = result.as_ref().err().map_or(Code::Ok, Status::code);
                 assert_eq!(code, *expected, "{method} as {column}: {result:?}");
                 let is_left = fixture.decider.totals().keys == 1;
-                let is_reset = code == Code::Ok && endpoint.op == AdminOp::ResetCounter;
+                let is_reset = code == Code::Ok && endpoint.name == "ResetCounter";
                 assert_eq!(is_left, !is_reset, "{method} as {column}");
                 if let Err(status) = result {
                     let code_name = match code {

@@ -6,25 +6,24 @@ use std::time::Duration;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use serde_json::{Value, json};
+use tollgate_admin_api::op::{self, CreateKeyRequest};
 use tollgate_admin_api::view::KeyIssued;
 use tollgate_auth::minted::MintedToken;
 use tollgate_proto::v1;
 use tollgate_registry::{IdempotentIssue, IssuedKey};
 
-use super::{CreateKeyRequest, KeyHandler, OVERLAP_DEFAULT, RotateKeyRequest};
+use super::request::parse_quota;
+use super::{KeyHandler, OVERLAP_DEFAULT};
 use crate::error::{ApiError, ApiResult};
-use crate::request::Write;
+use crate::request::{Call, Handle, Write};
 
 /// The shortest idempotency key that alone protects a secret: a UUID's hexadecimal digits.
 const UNGUESSABLE_BYTES_MIN: usize = 32;
 
-impl KeyHandler<'_> {
-    pub(crate) async fn create(
-        &self,
-        write: Write<'_>,
-        headers: &HeaderMap,
-        mut request: CreateKeyRequest,
-    ) -> ApiResult<KeyIssued> {
+impl Handle<op::CreateKey> for KeyHandler<'_> {
+    async fn handle(self, op: op::CreateKey, call: &Call) -> ApiResult<KeyIssued> {
+        let write = call.write(op.dry_run);
+        let mut request = op.body;
         let field = std::mem::take(&mut request.idempotency_key);
         let CreateKeyRequest {
             client,
@@ -37,28 +36,31 @@ impl KeyHandler<'_> {
             expires_seconds,
             idempotency_key: _,
         } = &request;
-        let limits: BTreeMap<_, _> =
-            limits.iter().map(|(name, it)| (name, it.to_string())).collect();
+        // Two spellings of one quota are the same request.
+        let mut quotas = BTreeMap::new();
+        for (name, text) in limits {
+            quotas.insert(name, parse_quota(name, text)?.to_string());
+        }
         let parameters =
-            json!(["create", client, name, user, tier, roles, scopes, limits, expires_seconds]);
-        let call = self.idempotent_call(&field, headers, &parameters)?;
-        self.once(write, call.as_ref(), self.add(write, call.as_ref(), request)).await
+            json!(["create", client, name, user, tier, roles, scopes, quotas, expires_seconds]);
+        let issue = self.idempotent_call(&field, &call.headers, &parameters)?;
+        self.once(write, issue.as_ref(), self.add(write, issue.as_ref(), request)).await
     }
+}
 
-    pub(crate) async fn rotate(
-        &self,
-        write: Write<'_>,
-        headers: &HeaderMap,
-        id: &str,
-        request: RotateKeyRequest,
-    ) -> ApiResult<KeyIssued> {
+impl Handle<op::RotateKey> for KeyHandler<'_> {
+    async fn handle(self, op: op::RotateKey, call: &Call) -> ApiResult<KeyIssued> {
+        let write = call.write(op.dry_run);
+        let op::RotateKey { id, body: request, .. } = &op;
         let overlap = request.overlap_seconds.map_or(OVERLAP_DEFAULT, Duration::from_secs);
         let parameters = json!(["rotate", id, overlap.as_secs()]);
-        let call = self.idempotent_call(&request.idempotency_key, headers, &parameters)?;
-        self.once(write, call.as_ref(), self.replace_secret(write, call.as_ref(), id, overlap))
+        let issue = self.idempotent_call(&request.idempotency_key, &call.headers, &parameters)?;
+        self.once(write, issue.as_ref(), self.replace_secret(write, issue.as_ref(), id, overlap))
             .await
     }
+}
 
+impl KeyHandler<'_> {
     /// Receipts store the hash of `parameters`, so their form must not change between versions.
     fn idempotent_call(
         &self,

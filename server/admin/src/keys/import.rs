@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tollgate_admin_api::keys::{IMPORTED_MAX, validate_key_text};
+use tollgate_admin_api::op::{self, ImportEntry, ImportKeysRequest};
 use tollgate_admin_api::view::KeysImported;
 use tollgate_auth::{ApiKey, KeyStatus};
 use tollgate_core::text::counted;
@@ -10,10 +11,10 @@ use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_registry::{ExternalKey, ImportSummary, KeyError, KeySpec};
 
-use super::request::{ImportEntry, ImportKeysRequest, KeyValidator};
+use super::request::KeyValidator;
 use super::{KeyHandler, quote};
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Write, parse_body};
+use crate::request::{Call, Handle, Write};
 use crate::warnings;
 
 /// Refused keys that an error explains.
@@ -23,20 +24,12 @@ const MESSAGES_MAX: usize = 20;
 /// at most 256 bytes, so that no line is too long for a log collector.
 const CLIENTS_PER_EVENT: usize = 25;
 
-impl KeyHandler<'_> {
-    /// Imports keys, or previews how many would be new.
-    pub(crate) async fn import(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        body: &[u8],
-    ) -> ApiResult<KeysImported> {
-        let request: ImportKeysRequest = parse_body(
-            body,
-            "the field `keys`, a list of objects with `key` (the secret) and `of` (its \
-             attributes, such as `client`)",
-        )?;
-        let lifetimes: Vec<_> = request.keys.iter().map(|key| key.of.expires_seconds).collect();
-        let keys = self.validate_import(request)?;
+/// Imports keys, or previews how many would be new.
+impl Handle<op::ImportKeys> for KeyHandler<'_> {
+    async fn handle(self, op: op::ImportKeys, call: &Call) -> ApiResult<KeysImported> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let lifetimes: Vec<_> = op.body.keys.iter().map(|key| key.of.expires_seconds).collect();
+        let keys = self.validate_import(op.body)?;
         let warnings = self.import_warnings(&keys, &lifetimes);
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let issuing = &active.authorization.issuing;
@@ -50,7 +43,9 @@ impl KeyHandler<'_> {
         }
         Ok(KeysImported { imported: imported.count(), known: imported.existing, warnings, dry_run })
     }
+}
 
+impl KeyHandler<'_> {
     /// Warns once of each unknown tier, and of each key whose attributes do not apply as given.
     fn import_warnings(&self, keys: &[ExternalKey], lifetimes: &[u64]) -> Vec<String> {
         let active = self.decider.active();

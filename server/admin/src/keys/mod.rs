@@ -9,8 +9,9 @@ mod tests;
 use std::time::Duration;
 
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
+use tollgate_admin_api::op::{self, CreateKeyRequest};
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
-use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
+use tollgate_auth::{ApiKey, QuotaOverride};
 use tollgate_config::KeyQuotaText;
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
@@ -20,45 +21,12 @@ use tollgate_service::decide::{DecideError, Decider};
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::KeyValidator;
-pub(crate) use self::request::{
-    CreateKeyRequest, RequestedStatus, RotateKeyRequest, UpdateKeyRequest,
-};
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, Write, non_empty};
+use crate::request::{Call, Handle, Write, non_empty};
 use crate::{caller, warnings};
 
 /// How long the previous secret stays valid after a rotation, by default.
 const OVERLAP_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// A filter for API keys, and the page to return.
-#[derive(Debug, Default)]
-pub(crate) struct KeyFilter {
-    pub(crate) client: Option<String>,
-    /// A part of the client or the name.
-    pub(crate) contains: Option<String>,
-    pub(crate) status: Option<KeyStatus>,
-    /// The ID before the first one.
-    pub(crate) after: Option<String>,
-    pub(crate) count: usize,
-}
-
-impl KeyFilter {
-    pub(crate) fn parse(query: &str) -> ApiResult<Self> {
-        let query = Query::parse(query, &["client", "contains", "status", "after", "limit"])?;
-        let count = query.page_size()?;
-        let status = query.text("status").map(|text| {
-            KeyStatus::ALL.into_iter().find(|status| status.as_str() == text).ok_or_else(|| {
-                ApiError::bad_request(format!(
-                    "`status` must be `active`, `suspended` or `revoked`, found `{text}`"
-                ))
-            })
-        });
-        let status = status.transpose()?;
-        let text = |name| query.text(name).map(str::to_owned);
-        let (client, contains, after) = (text("client"), text("contains"), text("after"));
-        Ok(Self { client, contains, status, after, count })
-    }
-}
 
 /// Lists and changes API keys. The decider has the configuration that validates them.
 #[derive(Clone, Copy)]
@@ -67,28 +35,90 @@ pub(crate) struct KeyHandler<'a> {
     pub(crate) registry: &'a Registry,
 }
 
-impl KeyHandler<'_> {
-    pub(crate) fn list(&self, filter: &KeyFilter) -> Keys {
-        let KeyFilter { client, contains, status, after, count } = filter;
+impl Handle<op::ListKeys> for KeyHandler<'_> {
+    async fn handle(self, op: op::ListKeys, _: &Call) -> ApiResult<Keys> {
+        let op::ListKeys { client, contains, status, after, limit } = op;
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
         let is_match = |key: &ApiKey| {
             client.as_ref().is_none_or(|client| *key.client == **client)
-                && status.is_none_or(|status| key.status == status)
+                && status.as_ref().is_none_or(|status| key.status.as_str() == status)
                 && contains
                     .as_ref()
                     .is_none_or(|part| has(&key.client, part) || has(&key.name, part))
         };
-        let (keys, has_more) = self.registry.list_keys(after.as_deref(), *count, is_match);
+        let (keys, has_more) = self.registry.list_keys(after.as_deref(), limit, is_match);
         let next = keys.last().filter(|_| has_more).map(|key| key.id.to_string());
         let now = self.decider.ledger().wall();
         let keys = keys.iter().map(|key| self.row(key, now)).collect();
-        Keys { keys, next, end_with_node: !self.registry.is_durable() }
+        Ok(Keys { keys, next, end_with_node: !self.registry.is_durable() })
     }
+}
 
-    pub(crate) fn show(&self, id: &str) -> ApiResult<KeyRow> {
-        Ok(self.row(&self.registry.get_key(id)?, self.decider.ledger().wall()))
+impl Handle<op::ShowKey> for KeyHandler<'_> {
+    async fn handle(self, op: op::ShowKey, _: &Call) -> ApiResult<KeyRow> {
+        Ok(self.row(&self.registry.get_key(&op.id)?, self.decider.ledger().wall()))
     }
+}
 
+impl Handle<op::ChangeKey> for KeyHandler<'_> {
+    async fn handle(self, op: op::ChangeKey, call: &Call) -> ApiResult<KeyChanged> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let op::ChangeKey { ref id, body: request, .. } = op;
+        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
+        let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
+        let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
+        let change =
+            KeyValidator { personal: &active.authorization.personal, now }.change(request)?;
+        let overrides = change.numbers.iter().flatten();
+        warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
+        self.find(id).await?;
+        let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
+        if !dry_run {
+            let log = |write: fn(&AuditEvent<'_>), before: &ApiKey, after: &ApiKey| {
+                let mut texts = [describe(before), describe(after)];
+                if before.name != after.name {
+                    texts[0].push_str(&format!(" name={:?}", before.name));
+                    texts[1].push_str(&format!(" name={:?}", after.name));
+                }
+                audit_key(write, actor, Action::ApiKeyChanged, after, [&texts[0], &texts[1]]);
+            };
+            let unknown = || log(audit::write_unknown, &before, &after);
+            let changed = self.registry.change_key(id, change);
+            let changed = audit::track(changed, KeyError::may_be_written, unknown).await?;
+            (before, after) = changed;
+            log(audit::write, &before, &after);
+            self.note_in_trail(actor, Action::ApiKeyChanged, &after).await;
+        }
+        let mut after = self.row(&after, now);
+        warnings.retain(|warning| !after.warnings.contains(warning));
+        after.warnings.extend(warnings);
+        Ok(KeyChanged { before: self.row(&before, now), after: Some(after), dry_run })
+    }
+}
+
+impl Handle<op::ForgetKey> for KeyHandler<'_> {
+    async fn handle(self, op: op::ForgetKey, call: &Call) -> ApiResult<KeyChanged> {
+        let Write { actor, dry_run } = call.write(op.dry_run);
+        let mut key = self.find(&op.id).await?;
+        if !dry_run {
+            let log = |write: fn(&AuditEvent<'_>), key: &ApiKey| {
+                audit_key(write, actor, Action::ApiKeyForgotten, key, [&describe(key), &NOTHING]);
+            };
+            let (deleted, unknown) =
+                (self.registry.delete_key(&op.id), || log(audit::write_unknown, &key));
+            key = audit::track(deleted, KeyError::may_be_written, unknown).await?;
+            log(audit::write, &key);
+            self.note_in_trail(actor, Action::ApiKeyForgotten, &key).await;
+        }
+        Ok(KeyChanged {
+            before: self.row(&key, self.decider.ledger().wall()),
+            after: None,
+            dry_run,
+        })
+    }
+}
+
+impl KeyHandler<'_> {
     async fn add(
         &self,
         Write { actor, dry_run }: Write<'_>,
@@ -149,66 +179,6 @@ impl KeyHandler<'_> {
         let mut row = self.row(&key, now);
         row.warnings.extend(warnings::clocks(self.decider, "the previous secret may expire early"));
         Ok(self.issued(row, Some(text)))
-    }
-
-    pub(crate) async fn update(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        id: &str,
-        request: UpdateKeyRequest,
-    ) -> ApiResult<KeyChanged> {
-        let (active, now) = (self.decider.active(), self.decider.ledger().wall());
-        let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
-        let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
-        let change =
-            KeyValidator { personal: &active.authorization.personal, now }.change(request)?;
-        let overrides = change.numbers.iter().flatten();
-        warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
-        self.find(id).await?;
-        let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
-        if !dry_run {
-            let log = |write: fn(&AuditEvent<'_>), before: &ApiKey, after: &ApiKey| {
-                let mut texts = [describe(before), describe(after)];
-                if before.name != after.name {
-                    texts[0].push_str(&format!(" name={:?}", before.name));
-                    texts[1].push_str(&format!(" name={:?}", after.name));
-                }
-                audit_key(write, actor, Action::ApiKeyChanged, after, [&texts[0], &texts[1]]);
-            };
-            let unknown = || log(audit::write_unknown, &before, &after);
-            let changed = self.registry.change_key(id, change);
-            let changed = audit::track(changed, KeyError::may_be_written, unknown).await?;
-            (before, after) = changed;
-            log(audit::write, &before, &after);
-            self.note_in_trail(actor, Action::ApiKeyChanged, &after).await;
-        }
-        let mut after = self.row(&after, now);
-        warnings.retain(|warning| !after.warnings.contains(warning));
-        after.warnings.extend(warnings);
-        Ok(KeyChanged { before: self.row(&before, now), after: Some(after), dry_run })
-    }
-
-    pub(crate) async fn delete(
-        &self,
-        Write { actor, dry_run }: Write<'_>,
-        id: &str,
-    ) -> ApiResult<KeyChanged> {
-        let mut key = self.find(id).await?;
-        if !dry_run {
-            let log = |write: fn(&AuditEvent<'_>), key: &ApiKey| {
-                audit_key(write, actor, Action::ApiKeyForgotten, key, [&describe(key), &NOTHING]);
-            };
-            let (deleted, unknown) =
-                (self.registry.delete_key(id), || log(audit::write_unknown, &key));
-            key = audit::track(deleted, KeyError::may_be_written, unknown).await?;
-            log(audit::write, &key);
-            self.note_in_trail(actor, Action::ApiKeyForgotten, &key).await;
-        }
-        Ok(KeyChanged {
-            before: self.row(&key, self.decider.ledger().wall()),
-            after: None,
-            dry_run,
-        })
     }
 
     /// The key to change. Another member may just have created it, and a backend takes a 404 to mean

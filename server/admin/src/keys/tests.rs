@@ -1,6 +1,8 @@
 //! Tests the warnings and refusals when API keys are created, updated or imported.
 
 use tollgate_proto::v1::{ApiKey, ApiKeyIssued, CreateApiKeyRequest, UpdateApiKeyRequest};
+use tollgate_registry::access::Caller;
+use tollgate_service::authorize::{SharedAuthState, testing};
 
 use crate::fixture::Fixture;
 use crate::grpc::tests::{OPERATOR, call, run};
@@ -91,4 +93,23 @@ fn placeholder_import_needs_opt_in() {
         assert_eq!(taken.head.status, 200);
         assert_eq!(fixture.registry.key_count(), 2);
     });
+}
+
+#[test]
+fn repeat_may_spell_a_quota_differently() {
+    let fixture = Fixture::new();
+    let file = "limits: {plan: {rate: 1/m, by: [client]}}
+providers: {keys: {api_key: {}}}
+routes: [{id: a, auth: keys, limits: [plan]}]";
+    testing::load(&fixture.decider, &SharedAuthState::none(), file);
+    for (quota, status) in [("many", 400), ("5/m", 200), ("5/60s", 200), ("6/m", 409)] {
+        let body = serde_json::json!({
+            "client": "acme", "limits": {"plan": quota}, "idempotency_key": "k".repeat(32),
+        });
+        let response =
+            fixture.respond(&Caller::owner(0), "POST", "/v1/keys", "", &body.to_string());
+        assert_eq!(response.status(), status, "{response:?}");
+        assert_eq!(response.headers().contains_key("cache-control"), status == 200);
+    }
+    assert_eq!(fixture.registry.key_count(), 1);
 }

@@ -12,18 +12,14 @@ use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
 pub(crate) use self::reading::{Reading, debt, has_response_cost, with_credits};
-use crate::error::ApiResult;
-use crate::request::Query;
 use crate::warnings;
 
 /// The limits that a query selects, with a warning for each name that refers to nothing.
-pub(crate) fn find(active: &ActiveConfig, query: &str) -> ApiResult<Limits> {
-    let query = Query::parse(query, &["domain", "path"])?;
-    let (domain, path) = (query.text("domain"), query.text("path"));
+pub(crate) fn find(active: &ActiveConfig, domain: Option<&str>, path: Option<&str>) -> Limits {
     let mut limits = list(&active.limits, domain, path);
     limits.warnings.extend(domain.and_then(|domain| warnings::domain(active, domain)));
     limits.warnings.extend(path.and_then(|path| warnings::limit_path(active, path)));
-    Ok(limits)
+    limits
 }
 
 /// All limits, or those of one domain, or the ones at one path.

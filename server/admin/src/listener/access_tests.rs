@@ -5,15 +5,14 @@ use std::sync::Arc;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use tokio::runtime::LocalOptions;
+use tollgate_admin_api::endpoint::Endpoint;
+use tollgate_admin_api::op::endpoints;
 use tollgate_admin_api::role::Role;
 use tollgate_config::CertificateRole;
 use tollgate_listen::tls::San;
 use tollgate_registry::access::{Actor, Caller, PeerIdentity};
-use tollgate_testing::block_on::BlockOn as _;
 use tollgate_testing::logs::capture_logs;
 
-use crate::endpoints::find;
-use crate::endpoints::{AdminOp, ENDPOINTS, Endpoint};
 use crate::fixture::{Fixture, request};
 
 /// The callers, in column order.
@@ -30,57 +29,57 @@ const CALLERS: [&str; 9] = [
 ];
 
 /// Each endpoint's status for each caller.
-const TABLE: &[(AdminOp, [u16; 9])] = &[
-    (AdminOp::ListLimits, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::FindCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::TopCounters, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ShowCounter, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ResetCounter, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ListReservations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::Release, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::Explain, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ExplainRequest, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::Status, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::Dependencies, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::Cluster, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ChangeCluster, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (AdminOp::Backup, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (AdminOp::Whoami, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ListTokens, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::CreateToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (AdminOp::RevokeToken, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (AdminOp::ListKeys, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::CreateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ImportKeys, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ShowKey, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ChangeKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::DeleteKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::RotateKey, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ListRevocations, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::Revoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::Unrevoke, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ListBlocks, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::CreateBlock, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ImportBlocks, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::DeleteBlock, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::DeleteBlocks, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::Usage, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ListClients, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::CreateClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ShowClient, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ChangeClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::UpsertClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::DeleteClient, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::ChangeCredits, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::UsageHistory, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::Balances, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::DeleteUsage, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (AdminOp::SetClock, [401, 401, 401, 401, 403, 403, 200, 403, 200]),
-    (AdminOp::ListRollouts, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::ChangeRollout, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::RetryAcme, [401, 401, 401, 401, 403, 200, 200, 403, 200]),
-    (AdminOp::Activity, [401, 401, 401, 401, 200, 200, 200, 403, 200]),
-    (AdminOp::CreateDashboardLink, [401, 401, 401, 401, 403, 403, 403, 403, 200]),
+const TABLE: &[(&str, [u16; 9])] = &[
+    ("ListLimits", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("FindCounters", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("TopCounters", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ShowCounter", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ResetCounter", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ListReservations", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ReleaseReservations", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("Explain", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ExplainRequest", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("Status", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("Dependencies", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("Cluster", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ChangeCluster", [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    ("Backup", [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    ("Whoami", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ListTokens", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("CreateToken", [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    ("RevokeToken", [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    ("ListKeys", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("CreateKey", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ImportKeys", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ShowKey", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ChangeKey", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ForgetKey", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("RotateKey", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ListRevocations", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("Revoke", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("Unrevoke", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ListBlocks", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("CreateBlock", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ImportBlocks", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("DeleteBlock", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("DeleteBlocks", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("Usage", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ListClients", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("CreateClient", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ShowClient", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ChangeClient", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("UpsertClient", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("DeleteClient", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("ChangeCredits", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("UsageHistory", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("Balances", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("DeleteUsage", [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    ("SetClock", [401, 401, 401, 401, 403, 403, 200, 403, 200]),
+    ("ListRollouts", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("ChangeRollout", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("RetryAcme", [401, 401, 401, 401, 403, 200, 200, 403, 200]),
+    ("Activity", [401, 401, 401, 401, 200, 200, 200, 403, 200]),
+    ("CreateDashboardLink", [401, 401, 401, 401, 403, 403, 403, 403, 200]),
 ];
 
 fn run(test: impl Future<Output = ()>) {
@@ -92,9 +91,13 @@ fn run(test: impl Future<Output = ()>) {
 fn every_endpoint_matches_access_table() {
     run(async {
         let fixture = Fixture::with_credits();
-        assert_eq!(TABLE.len(), ENDPOINTS.len(), "a verb without a row, or a row without a verb");
-        for endpoint in ENDPOINTS {
-            let row = TABLE.iter().find(|(operation, _)| *operation == endpoint.op);
+        assert_eq!(
+            TABLE.len(),
+            endpoints().count(),
+            "a verb without a row, or a row without a verb"
+        );
+        for endpoint in endpoints() {
+            let row = TABLE.iter().find(|(operation, _)| *operation == endpoint.name);
             let (_, expected) = row.unwrap_or_else(|| panic!("no row for {endpoint:?}"));
             for (column, actor) in CALLERS.iter().enumerate() {
                 let (path, body) = fixture.target(endpoint);
@@ -110,7 +113,7 @@ fn every_endpoint_matches_access_table() {
 fn refused_call_changes_nothing() {
     run(async {
         let fixture = Fixture::with_credits();
-        for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
+        for endpoint in endpoints().filter(|endpoint| is_write(endpoint)) {
             for (column, actor) in CALLERS.iter().enumerate() {
                 let (path, body) = fixture.target(endpoint);
                 let before = state(&fixture);
@@ -120,7 +123,7 @@ fn refused_call_changes_nothing() {
                 // Setting a clock that is right changes nothing.
                 assert_eq!(
                     is_changed,
-                    is_done && endpoint.op != AdminOp::SetClock,
+                    is_done && endpoint.name != "SetClock",
                     "{endpoint:?} as {actor}"
                 );
             }
@@ -129,7 +132,7 @@ fn refused_call_changes_nothing() {
 }
 
 fn is_write(endpoint: &Endpoint) -> bool {
-    endpoint.role > Role::Viewer && endpoint.op != AdminOp::Backup
+    endpoint.role > Role::Viewer && endpoint.name != "Backup"
 }
 
 /// All that a write may change.
@@ -222,7 +225,7 @@ fn a_connection_ends_with_its_role() {
 fn dry_run_changes_nothing() {
     run(async {
         let fixture = Fixture::with_credits();
-        for endpoint in ENDPOINTS.iter().filter(|endpoint| is_write(endpoint)) {
+        for endpoint in endpoints().filter(|endpoint| is_write(endpoint)) {
             let (path, body) = fixture.target(endpoint);
             let before = state(&fixture);
             let path = format!("{path}?dry_run=true");
@@ -249,26 +252,16 @@ fn only_writes_emit_one_audit_event() {
     let fixture = Fixture::with_credits();
     let actor = Actor::Token { id: "0123456789".into(), name: "ops".into() };
     let by_token = Caller { actor, ..Caller::owner(0) };
-    for endpoint in ENDPOINTS.iter().filter(|it| it.op != AdminOp::Backup) {
-        let needs_socket = endpoint.op == AdminOp::CreateDashboardLink;
+    for endpoint in endpoints().filter(|it| it.name != "Backup") {
+        let needs_socket = endpoint.name == "CreateDashboardLink";
         let caller = if needs_socket { Caller::owner(0) } else { by_token.clone() };
         for (query, is_dry) in [("", false), ("dry_run=true", true)] {
             if is_dry && !is_write(endpoint) {
                 continue;
             }
             let (path, body) = fixture.target(endpoint);
-            let found = find(endpoint.method, &path).unwrap();
-            let (response, lines) = capture_logs(|| {
-                crate::api::json::handle(
-                    &fixture.api,
-                    &found,
-                    query,
-                    &http::HeaderMap::new(),
-                    body.as_bytes(),
-                    &caller,
-                )
-                .block_on()
-            });
+            let (response, lines) =
+                capture_logs(|| fixture.respond(&caller, endpoint.method, &path, query, &body));
             assert_eq!(response.status(), StatusCode::OK, "{endpoint:?}");
             let events = lines.iter().filter(|line| line["event"] == "audit").collect::<Vec<_>>();
             assert_eq!(

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
+use tollgate_admin_api::endpoint::Endpoint;
 use tollgate_admin_api::role::Role;
 use tollgate_listen::tls::PeerCertificate;
 use tollgate_registry::access::{AccessControl, AccessError, Caller, ForbiddenError, PeerIdentity};
 
-use crate::endpoints::Endpoint;
+use crate::endpoints;
 
 /// How long an idle connection may outlive its credentials. Requests are checked on arrival.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -60,7 +61,7 @@ impl ConnectionAuth {
         headers: &HeaderMap,
     ) -> Result<Caller, AccessError> {
         let caller = self.caller(headers)?;
-        endpoint.authorize(&caller)?;
+        endpoints::authorize(endpoint, &caller)?;
         Ok(caller)
     }
 

@@ -1,8 +1,7 @@
 //! gRPC on the admin listeners. Each call is authorized before its message is read, and again
 //! after.
 //!
-//! A method that has no row in the endpoint table does not exist, whatever the generated code
-//! knows.
+//! A method that no operation declares does not exist, whatever the generated code knows.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,6 +24,7 @@ use super::connection_auth::ConnectionAuth;
 use crate::api::Api;
 use crate::endpoints;
 use crate::grpc::GrpcService;
+use crate::request::Call;
 
 /// Bytes of a message: a search's domain and text, of which no label holds more.
 const MESSAGE_BYTES_MAX: usize = 64 * 1_024;
@@ -32,7 +32,7 @@ const MESSAGE_BYTES_MAX: usize = 64 * 1_024;
 /// Handles the call of an operator whose role is still valid.
 pub(super) async fn call(
     api: &Arc<Api>,
-    mut request: Request<MeteredBody<Incoming>>,
+    request: Request<MeteredBody<Incoming>>,
     caller: Caller,
     auth: &Arc<ConnectionAuth>,
 ) -> Response<Body> {
@@ -42,16 +42,16 @@ pub(super) async fn call(
         )
         .into_http();
     };
-    if let Err(forbidden) = endpoint.authorize(&caller) {
+    if let Err(forbidden) = endpoints::authorize(endpoint, &caller) {
         return refuse(forbidden.into());
     }
-    if let Err(refusal) = api.refuse_at_agent(endpoint.op) {
+    if let Err(refusal) = api.refuse_at_agent(endpoint) {
         return Status::from(DecisionApiError::from(refusal)).into_http();
     }
-    request.extensions_mut().insert(caller);
+    let call = Call { caller, headers: request.headers().clone() };
     let (auth, headers) = (Arc::clone(auth), request.headers().clone());
     let authorize = move || auth.caller_of(endpoint, &headers).map(drop);
-    let service = GrpcService(Arc::clone(api));
+    let service = GrpcService { api: Arc::clone(api), endpoint, call };
     let mut server = AdminServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let Ok(response) = server
         .call(request.map(|body| ReauthBody { body: TimeoutBody::new(body), authorize }))

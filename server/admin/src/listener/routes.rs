@@ -9,7 +9,8 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
-use tollgate_admin_api::openapi;
+use tollgate_admin_api::endpoint::{Endpoint, EndpointOption};
+use tollgate_admin_api::{op, openapi};
 use tollgate_listen::budget::{MemoryBudget, MeteredBody};
 use tollgate_listen::call_peer;
 use tollgate_proto::grpc::reject_non_grpc;
@@ -23,9 +24,11 @@ use super::browser::{self, BrowserError};
 use super::connection_auth::ConnectionAuth;
 use super::dashboard;
 use super::refusal::refuse;
-use crate::api::{Api, json};
-use crate::endpoints::{self, AdminOp, Endpoint, EndpointMatch, MatchError};
+use crate::api::Api;
+use crate::api::json::JsonRequest;
+use crate::endpoints::{self, EndpointMatch, MatchError};
 use crate::listener::grpc;
+use crate::request::Call;
 use crate::{activity, backup, codes, limits};
 
 const PATHS: &str = "/dashboard/, /livez, /readyz, /metrics, /stats, /rlconfig, /openapi.yaml and \
@@ -244,8 +247,9 @@ impl Admin {
                     }
                 },
             )?;
-        route.endpoint.authorize(caller).map_err(|forbidden| refuse(&forbidden.into()))?;
-        if route.endpoint.op == AdminOp::Activity && activity::is_requested(&head.headers) {
+        endpoints::authorize(route.endpoint, caller)
+            .map_err(|forbidden| refuse(&forbidden.into()))?;
+        if route.endpoint.is::<op::Activity>() && activity::is_requested(&head.headers) {
             let (auth, headers) = (Arc::clone(auth), head.headers.clone());
             let is_authorized = Box::new(move || auth.identify(&headers).is_some());
             let stream = self.api.feed.stream(&head, is_authorized, &limits.draining);
@@ -255,8 +259,8 @@ impl Admin {
         // The caller may have lost its role while the body came.
         let caller =
             auth.caller_of(route.endpoint, &head.headers).map_err(|refused| refuse(&refused))?;
-        if route.endpoint.op == AdminOp::Backup {
-            self.api.refuse_at_agent(AdminOp::Backup).map_err(|error| error.to_response())?;
+        if route.endpoint.is::<op::Backup>() {
+            self.api.refuse_at_agent(route.endpoint).map_err(|error| error.to_response())?;
             let query = head.uri.query().unwrap_or_default();
             let stream =
                 backup::stream(&self.api.node, &self.api.backup_turn, &caller.actor, query);
@@ -272,10 +276,12 @@ impl Admin {
         body: Bytes,
         caller: Caller,
     ) -> FullResponse {
-        let query = head.uri.query().unwrap_or_default().to_owned();
-        let (waits, api) = (route.endpoint.is_blocking, Arc::clone(&self.api));
-        let response =
-            async move { json::handle(&api, &route, &query, &head.headers, &body, &caller).await };
+        let call = Call { caller, headers: head.headers };
+        let (waits, api) = (route.endpoint.has(EndpointOption::Blocking), Arc::clone(&self.api));
+        let response = async move {
+            let query = head.uri.query().unwrap_or_default();
+            JsonRequest { route: &route, query, body: &body, call: &call }.respond(&api).await
+        };
         let response = catch_panic_async(response, respond::internal);
         if !waits {
             return response.await;

@@ -77,12 +77,14 @@ impl OperationBuilder<'_> {
         let operation = Operation {
             path: self.path.to_owned(),
             method: "POST",
-            id,
+            id: id.to_owned(),
             tags: &["decisions"],
             summary: self.schemas.description::<Body>(),
+            description: super::descriptions::of(id),
             security: who,
             parameters: Vec::new(),
             body: Some(body),
+            is_body_optional: false,
             responses: Map::from_iter([("200".to_owned(), reply)]),
         };
         operation

@@ -71,42 +71,6 @@ pub(super) const OPERATIONS: &[(&str, &str)] = &[
     ("refund", "Each refund is logged as an audit event."),
     ("reset", "Reserved hits stay reserved. Each reset is logged as an audit event."),
     (
-        "activity",
-        "The data is kept in memory and starts empty. The node waits 300 ms for each other \
-         member. Samples that find a queue full are counted in \
-         `tollgate_telemetry_dropped_total`.\n\n\
-         With `Accept: text/event-stream`, the response is a stream of server-sent events, each \
-         with this JSON body as its data. The node sends an event every 2 s, or every 500 ms \
-         while there are new decisions or changes. A stream closes after 35 s. Reconnect with \
-         `Last-Event-ID` to resume it.",
-    ),
-    (
-        "createDashboardLink",
-        "Available only over the admin socket. The link expires after 15 minutes.",
-    ),
-    ("resetCounter", "Reserved hits stay reserved unless `release` is true."),
-    (
-        "listReservations",
-        "In a cluster, every node lists all reservations. An ID is enough to commit or cancel a \
-         reservation, so the role `viewer` can do both with the listed IDs.",
-    ),
-    (
-        "releaseReservations",
-        "Frees the held hits immediately, for at most 1,000 reservations per call. A later commit \
-         returns `unknown_reservation` and uses nothing.",
-    ),
-    (
-        "createKey",
-        "With `idempotency_key` or the header `Idempotency-Key`, a repeat returns the same key and \
-         secret. It returns 409 `idempotency_conflict` if the request differs, and 409 \
-         `already_issued` if the secret cannot be returned again.",
-    ),
-    (
-        "rotateKey",
-        "A key has at most two valid secrets. While both are valid, it can be rotated only with \
-         `overlap_seconds` 0, which invalidates both. Repeats work as in `createKey`.",
-    ),
-    (
         "healthcheck",
         "Compatible with envoyproxy/ratelimit. Returns 500 while the node is draining or after \
          it was removed from its cluster. It also returns 500 without a configuration, if the \
@@ -130,3 +94,8 @@ pub(super) const OPERATIONS: &[(&str, &str)] = &[
          server.",
     ),
 ];
+
+/// The details of an operation, or nothing.
+pub(super) fn of(id: &str) -> String {
+    OPERATIONS.iter().find(|(other, _)| *other == id).map_or("", |(_, text)| text).to_owned()
+}

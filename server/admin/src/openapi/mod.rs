@@ -1,20 +1,15 @@
 //! Generates the OpenAPI document from the routing tables and the request and response types.
 //! Only tests compile this: the binary embeds the result, `docs/reference/openapi.yaml`.
 //!
-//! `decisions`, `admin` and `plain` define each operation's name, errors and access rules, and
-//! `descriptions` has the longer texts. `/json` belongs to envoyproxy/ratelimit and is omitted.
+//! `admin` reads the declared operations. `decisions` and `plain` define the others, whose longer
+//! texts are in `descriptions`. `/json` belongs to envoyproxy/ratelimit and is omitted.
 
-mod activity;
 mod admin;
-mod blocks;
-mod clients;
 mod decisions;
 mod descriptions;
-mod edge;
 mod explain;
 mod operation;
 mod plain;
-mod revocations;
 mod schemas;
 
 use serde::Serialize;

@@ -3,16 +3,10 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-use tollgate_admin_api::query::SCANNED_ROWS_MAX;
-
-use super::descriptions::OPERATIONS;
 
 /// A 503 of every operation that can have a 401.
 pub(super) const STALE_TOKENS: &str =
     "`stale_tokens`: this node is out of sync and cannot check whether the token was revoked.";
-
-/// The operations that succeed without a body, which is read as `{}`.
-const OPTIONAL_BODY: [&str; 2] = ["changeClient", "upsertClient"];
 
 /// The body of every error response.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -43,26 +37,20 @@ pub(super) struct Operation {
     pub(super) path: String,
     pub(super) method: &'static str,
     /// Unique, for generated clients.
-    pub(super) id: &'static str,
+    pub(super) id: String,
     pub(super) tags: &'static [&'static str],
     pub(super) summary: String,
+    pub(super) description: String,
     pub(super) security: Security,
     pub(super) parameters: Vec<Value>,
     /// The schema of its body, if it takes one.
     pub(super) body: Option<Value>,
+    pub(super) is_body_optional: bool,
     /// By status; a status stands once.
     pub(super) responses: Map<String, Value>,
 }
 
 impl Operation {
-    /// Adds the `limit` of a list that scans the ledger for each page.
-    pub(super) fn scanned_page_size(self) -> Self {
-        let about = "Rows per page. Each page scans the whole ledger, so read a long list in large \
-                     pages. Default: 100.";
-        let schema = json!({ "type": "integer", "minimum": 1, "maximum": SCANNED_ROWS_MAX });
-        self.query("limit", about, &schema)
-    }
-
     /// Adds an error response, appending its reasons to those that the status already has.
     pub(super) fn error(mut self, status: u16, reasons: &str) -> Self {
         let earlier = self.responses.get(&status.to_string());
@@ -93,15 +81,15 @@ impl Operation {
                 Security::Token => json!([{ "bearer": [] }]),
             },
         });
-        if let Some((_, description)) = OPERATIONS.iter().find(|(id, _)| *id == self.id) {
-            value["description"] = (*description).into();
+        if !self.description.is_empty() {
+            value["description"] = self.description.into();
         }
         if !self.parameters.is_empty() {
             value["parameters"] = self.parameters.into();
         }
         if let Some(schema) = self.body {
             let content = json!({ "application/json": { "schema": schema } });
-            let required = !OPTIONAL_BODY.contains(&self.id);
+            let required = !self.is_body_optional;
             value["requestBody"] = json!({ "required": required, "content": content });
         }
         value

@@ -55,12 +55,14 @@ fn build(
     Operation {
         path: path.to_owned(),
         method: "GET",
-        id,
+        id: id.to_owned(),
         tags,
         summary: summary.to_owned(),
+        description: super::descriptions::of(id),
         security: Security::Public,
         parameters: Vec::new(),
         body: None,
+        is_body_optional: false,
         responses,
     }
 }

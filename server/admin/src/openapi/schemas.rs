@@ -5,11 +5,12 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform as _};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
+use tollgate_config::KeyQuotaText;
 
 /// Collects what operations refer to.
 pub(super) struct Schemas {
-    request: SchemaGenerator,
-    response: SchemaGenerator,
+    pub(super) request: SchemaGenerator,
+    pub(super) response: SchemaGenerator,
 }
 
 impl Schemas {
@@ -60,6 +61,7 @@ impl Schemas {
         for schema in all.values_mut() {
             if let Ok(schema) = <&mut Schema>::try_from(schema) {
                 RecursiveTransform(omit_unset_fields).transform(schema);
+                RecursiveTransform(describe_quotas).transform(schema);
             }
         }
         all.extend(self.response.take_definitions(true));
@@ -89,6 +91,18 @@ fn omit_unset_fields(schema: &mut Schema) {
         {
             property.retain(|keyword, _| keyword != "default");
             property.insert("x-omitempty".to_owned(), true.into());
+        }
+    }
+}
+
+/// Gives the values of a map that is marked `x-quotas` the configuration's syntax of a quota.
+fn describe_quotas(schema: &mut Schema) {
+    if schema.remove("x-quotas").is_some()
+        && let Some(values) = schema.get_mut("additionalProperties")
+    {
+        let quota = KeyQuotaText::json_schema(&mut SchemaGenerator::default()).to_value();
+        for keyword in ["pattern", "examples"] {
+            values[keyword] = quota[keyword].clone();
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use tollgate_admin_api::op::endpoints;
 use tollgate_service::decision_api::json::PATHS;
 use tollgate_testing::generated::assert_current;
 
 use super::*;
-use crate::endpoints::ENDPOINTS;
 
 fn value() -> Value {
     serde_json::to_value(document()).unwrap()
@@ -34,13 +34,13 @@ fn document_matches_the_routing_tables() {
     let open =
         |path: &str| path.replace("KEY", "{key}").replace("ID", "{id}").replace("NAME", "{name}");
     let mut tables: BTreeSet<String> =
-        ENDPOINTS.iter().map(|verb| format!("{} {}", verb.method, open(verb.path))).collect();
+        endpoints().map(|verb| format!("{} {}", verb.method, open(verb.path))).collect();
     tables.extend(PATHS.iter().map(|(path, _)| format!("POST {path}")));
     tables.extend(plain::PLAIN.iter().map(|row| format!("GET {}", row.0)));
     let document = value();
     let found: BTreeSet<_> = operations(&document).into_iter().map(|(name, _)| name).collect();
     assert_eq!(found, tables);
-    assert_eq!(tables.len(), ENDPOINTS.len() + PATHS.len() + plain::PLAIN.len());
+    assert_eq!(tables.len(), endpoints().count() + PATHS.len() + plain::PLAIN.len());
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn privileged_operations_require_a_token() {
     let document = value();
     let bearer = json!([{ "bearer": [] }]);
     for (at, operation) in operations(&document) {
-        let is_admin = ENDPOINTS.iter().any(|verb| at.ends_with(&path_of(verb.path)));
+        let is_admin = endpoints().any(|verb| at.ends_with(&path_of(verb.path)));
         let needs = is_admin || at == "POST /v1/refund" || at == "POST /v1/reset";
         assert_eq!(operation["security"] == bearer, needs, "{at}");
     }

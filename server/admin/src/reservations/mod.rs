@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use serde::Deserialize;
+use tollgate_admin_api::op::{self, RESERVATION_SECONDS_MAX, ReleaseRequest};
 use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, ReservationsReleased};
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
@@ -23,7 +23,7 @@ use tollgate_telemetry::time_format;
 use crate::codes;
 use crate::counters::{format_key, label_contains};
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Query, ROWS_MAX, Write, non_empty, parse_counter_key};
+use crate::request::{Call, Handle, ROWS_MAX, Write, non_empty, parse_counter_key};
 use crate::reservation_alias::listed_id;
 use crate::top_k::TopK;
 
@@ -32,29 +32,6 @@ const RELEASE_BATCH: usize = 64;
 
 /// Pages of reservations that one reset releases, so that it ends even if new ones keep coming.
 const COUNTER_RELEASES_MAX: usize = 50;
-
-/// The greatest number of seconds that a reservation can last.
-const TTL_SECONDS_MAX: usize = 3_600;
-
-/// The body of `POST /v1/reservations/release`. Set either `ids` or at least one filter. A
-/// reservation must match all filters.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct ReleaseRequest {
-    /// The IDs to release, as listed or as their callers received them; at most 1,000. Cannot be
-    /// combined with filters.
-    pub(crate) ids: Vec<String>,
-    /// Matches reservations on a counter whose label contains this text.
-    pub(crate) contains: String,
-    /// Matches reservations on the counter with this key.
-    pub(crate) key: String,
-    /// Matches reservations that callers without credentials made from this IP address (for IPv6,
-    /// its /64). Only the node that received a reservation knows its address.
-    pub(crate) address: String,
-    /// Matches reservations with at least this much time left.
-    pub(crate) lasts_seconds: u64,
-}
 
 /// A filter for reservations, and the page to return.
 #[derive(Clone, Debug, Default)]
@@ -148,19 +125,29 @@ async fn release_one(
 }
 
 /// A page of open reservations.
-pub(crate) async fn list(decider: &Decider, query: &str) -> ApiResult<Reservations> {
-    let allowed = ["contains", "key", "address", "lasts_seconds", "limit", "after"];
-    let query = Query::parse(query, &allowed)?;
-    let search = Search {
-        contains: query.text("contains").map(str::to_owned),
-        key: query.text("key").map(parse_counter_key).transpose()?,
-        origin: query.text("address").map(parse_origin).transpose()?,
-        // At most an hour, within both.
-        ttl_min: Duration::from_secs(query.count("lasts_seconds", 0, TTL_SECONDS_MAX)? as u64),
-        after: query.text("after").map(parse_id).transpose()?,
-        limit: query.scanned_page_size()?,
-    };
-    Ok(find(decider, &search).await?)
+impl Handle<op::ListReservations> for &Decider {
+    async fn handle(self, op: op::ListReservations, _: &Call) -> ApiResult<Reservations> {
+        let search = Search {
+            contains: op.contains,
+            key: op.key.as_deref().map(parse_counter_key).transpose()?,
+            origin: op.address.as_deref().map(parse_origin).transpose()?,
+            // At most an hour, within both.
+            ttl_min: Duration::from_secs(op.lasts_seconds as u64),
+            after: op.after.as_deref().map(parse_id).transpose()?,
+            limit: op.limit,
+        };
+        Ok(find(self, &search).await?)
+    }
+}
+
+impl Handle<op::ReleaseReservations> for &Decider {
+    async fn handle(
+        self,
+        op: op::ReleaseReservations,
+        call: &Call,
+    ) -> ApiResult<ReservationsReleased> {
+        release(self, call.write(op.dry_run), op.body).await
+    }
 }
 
 /// Releases reservations, or previews that.
@@ -169,8 +156,8 @@ pub(crate) async fn release(
     Write { actor, dry_run }: Write<'_>,
     request: ReleaseRequest,
 ) -> ApiResult<ReservationsReleased> {
-    let found = match (&request.ids[..], request.has_filter()) {
-        ([], true) => find(decider, &request.search()?).await?,
+    let found = match (&request.ids[..], has_filter(&request)) {
+        ([], true) => find(decider, &search(&request)?).await?,
         // An empty filter must not release everything.
         ([], false) => {
             let message = "no reservations selected: set `ids`, `contains`, `key`, `address` or \
@@ -190,7 +177,7 @@ pub(crate) async fn release(
         true => found.reservations,
         false => release_rows(decider, found.reservations, actor).await?,
     };
-    let (more, warnings) = (found.next.is_some(), request.warnings());
+    let (more, warnings) = (found.next.is_some(), warnings(&request));
     Ok(ReservationsReleased { released, dry_run, more, warnings })
 }
 
@@ -234,35 +221,33 @@ async fn open_reservations(decider: &Decider, ids: &[String]) -> ApiResult<Vec<R
     Ok(rows)
 }
 
-impl ReleaseRequest {
-    /// Whether any filter field is set.
-    fn has_filter(&self) -> bool {
-        let Self { ids: _, contains, key, address, lasts_seconds } = self;
-        [contains, key, address].iter().any(|text| !text.is_empty()) || *lasts_seconds > 0
-    }
+/// Whether any filter field is set.
+fn has_filter(request: &ReleaseRequest) -> bool {
+    let ReleaseRequest { ids: _, contains, key, address, lasts_seconds } = request;
+    [contains, key, address].iter().any(|text| !text.is_empty()) || *lasts_seconds > 0
+}
 
-    /// Warns of a filter that no reservation can match.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let seconds = self.lasts_seconds;
-        Vec::from_iter((seconds > TTL_SECONDS_MAX as u64).then(|| {
-            format!(
-                "`lasts_seconds` {seconds} matches nothing because reservations last at most \
-                 {TTL_SECONDS_MAX}s; expected seconds, not milliseconds"
-            )
-        }))
-    }
+/// Warns of a filter that no reservation can match.
+pub(crate) fn warnings(request: &ReleaseRequest) -> Vec<String> {
+    let seconds = request.lasts_seconds;
+    Vec::from_iter((seconds > RESERVATION_SECONDS_MAX as u64).then(|| {
+        format!(
+            "`lasts_seconds` {seconds} matches nothing because reservations last at most \
+             {RESERVATION_SECONDS_MAX}s; expected seconds, not milliseconds"
+        )
+    }))
+}
 
-    /// The filter, for as many as one call releases.
-    pub(crate) fn search(&self) -> ApiResult<Search> {
-        Ok(Search {
-            contains: non_empty(self.contains.as_str()).map(str::to_owned),
-            key: non_empty(self.key.as_str()).map(parse_counter_key).transpose()?,
-            origin: non_empty(self.address.as_str()).map(parse_origin).transpose()?,
-            ttl_min: Duration::from_secs(self.lasts_seconds),
-            after: None,
-            limit: ROWS_MAX,
-        })
-    }
+/// The filter, for as many as one call releases.
+pub(crate) fn search(request: &ReleaseRequest) -> ApiResult<Search> {
+    Ok(Search {
+        contains: non_empty(request.contains.as_str()).map(str::to_owned),
+        key: non_empty(request.key.as_str()).map(parse_counter_key).transpose()?,
+        origin: non_empty(request.address.as_str()).map(parse_origin).transpose()?,
+        ttl_min: Duration::from_secs(request.lasts_seconds),
+        after: None,
+        limit: ROWS_MAX,
+    })
 }
 
 pub(crate) fn parse_id(text: &str) -> ApiResult<ReservationId> {

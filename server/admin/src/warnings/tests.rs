@@ -1,11 +1,13 @@
 //! Tests that calls warn of names that refer to nothing, and of times in the wrong unit.
 
 use serde_json::{Value, json};
+use tollgate_admin_api::op;
 use tollgate_proto::v1::{Revocation, RevokeTokensRequest};
 use tollgate_service::authorize::{SharedAuthState, testing};
 
 use crate::explain::request;
 use crate::fixture::Fixture;
+use crate::fixture::direct::{handle, with_query};
 use crate::grpc::tests::{OPERATOR, call, run};
 
 const FILE: &str = "
@@ -115,7 +117,7 @@ fn rate_for_removed_limit_warns() {
     let key = json!({"client": "a", "limits": {"plan": "5/h"}});
     assert_eq!(warnings(&fixture, "/v1/keys", &key), "");
     testing::load(&fixture.decider, &SharedAuthState::none(), "limits: {}");
-    let listed = fixture.api.keys().list(&crate::keys::KeyFilter::parse("").unwrap());
+    let listed = handle(fixture.api.keys(), with_query::<op::ListKeys>("")).unwrap();
     assert!(listed.keys[0].warnings.concat().contains("`plan`"), "{listed:?}");
     let text = warnings(&fixture, "/v1/keys", &json!({"client": "a", "tier": "gold"}));
     assert!(text.contains("`gold`") && !text.contains("`free`"), "{text}");
@@ -134,7 +136,8 @@ fn explain_names_unknown_tier_and_limit() {
     let input = json!({"url": "http://a/", "caller": caller}).to_string();
     let fixture = fixture();
     run(async {
-        let explained = request::explain(&fixture.decider, input.as_bytes()).await;
+        let explained =
+            request::explain(&fixture.decider, serde_json::from_str(&input).unwrap()).await;
         let notes = explained.unwrap().omissions.concat();
         assert!(notes.contains("`Gold`") && notes.contains("`nope`"), "{notes}");
     });
@@ -146,7 +149,11 @@ fn explain_names_a_missing_address() {
     let file = "limits: {a: {by: [ip], rate: 1/h}}\nroutes: [{id: a, require: none, limits: [a]}]";
     testing::load(&fixture.decider, &SharedAuthState::none(), file);
     run(async {
-        let explained = request::explain(&fixture.decider, br#"{"url": "http://a/"}"#).await;
+        let explained = request::explain(
+            &fixture.decider,
+            serde_json::from_str(r#"{"url": "http://a/"}"#).unwrap(),
+        )
+        .await;
         assert!(explained.unwrap().omissions.concat().contains("--client-ip"));
     });
 }

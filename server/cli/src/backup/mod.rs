@@ -12,16 +12,17 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use tollgate_admin_api::op;
 use tollgate_core::text::counted;
 use tollgate_raft::backup::{self, Manifest, Section};
 use tollgate_raft::snapshot::lower_priority;
 
 use self::file::BackupFile;
 pub use self::salvage::SalvageArgs;
-use super::client::AdminClient;
+use super::client::{AdminClient, Reply};
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
-use super::output::{JsonOutput, human_size, print_err, print_warnings, sanitize};
+use super::output::{human_size, print_err, print_warnings, sanitize};
 
 const AFTER_HELP: &str = "\
 The backup has all counters and records of a single node or a cluster, with
@@ -64,7 +65,7 @@ impl BackupArgs {
             Some(from) => ("Saved", self.save(&mut open(from)?, BackupFile::create(&self.file)?)?),
             None => {
                 let output = BackupFile::create(&self.file)?;
-                let mut download = self.reach.session()?.download("/v1/backup")?;
+                let mut download = self.reach.session()?.download(&op::Backup {})?;
                 let saved = self.save(&mut download, output);
                 ("Saved", saved.map_err(|error| download.failure.unwrap_or(error))?)
             }
@@ -75,7 +76,7 @@ impl BackupArgs {
             print_err(&summary.text(verb));
         } else {
             let names = |it: &Summary| vec![it.file.clone()];
-            self.reach.print(&JsonOutput::from_value(&summary)?, names, |it, _| it.text(verb))?;
+            self.reach.print(&Reply::from_value(&summary)?, names, |it, _| it.text(verb))?;
         }
         Ok(Exit::Success)
     }

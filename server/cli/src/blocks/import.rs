@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use serde_json::json;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{BlocksImported, RefusedBlock};
 use tollgate_core::text::counted;
 
 use super::Terms;
 use super::list::{AllowedNetworks, BlockList};
-use crate::client::AdminClient;
+use crate::client::{AdminClient, Reply};
 use crate::error::{CliError, CliResult, next};
 use crate::exit::{Cause, Exit};
 use crate::importers::read_text;
-use crate::output::{JsonOutput, Style, print_warnings};
+use crate::output::{Style, print_warnings};
 
 /// Targets of one call.
 const BATCH: usize = 1_000;
@@ -73,10 +73,13 @@ impl ImportArgs {
             return Err(fail(format!("{file} lists nothing to block")));
         }
         let mut all = BlocksImported { dry_run: self.terms.dry_run, ..BlocksImported::default() };
-        let path = format!("/v1/blocks/import?dry_run={}", all.dry_run);
         for (number, batch) in entries.chunks(BATCH).enumerate() {
-            let targets: Vec<_> = batch.iter().map(|target| &target.text).collect();
-            let response = client.post(&path, &self.terms.added_to(json!({"targets": targets})));
+            let body = op::ImportBlocksRequest {
+                targets: batch.iter().map(|target| target.text.clone()).collect(),
+                reason: self.terms.reason.clone(),
+                expires_seconds: self.terms.expires_seconds(),
+            };
+            let response = client.call(&op::ImportBlocks { dry_run: all.dry_run, body });
             let done = counted(all.imported, "target");
             let partial = |message: &str| format!("{message} (after {done}; it is safe to repeat)");
             let response =
@@ -100,7 +103,7 @@ impl ImportArgs {
             refused.index = entries.get(refused.index).map_or(0, |target| target.index);
         }
         all.refused.dedup_by_key(|refused| refused.index);
-        client.print(&JsonOutput::from_value(&all)?, |_: &BlocksImported| Vec::new(), summary)?;
+        client.print(&Reply::from_value(&all)?, |_: &BlocksImported| Vec::new(), summary)?;
         if all.refused.is_empty() {
             return Ok(Exit::Success);
         }

@@ -7,13 +7,12 @@ mod list;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::{BlockCreated, BlockRow, Blocks, BlocksDeleted};
 use tollgate_core::text::counted;
 
 use self::import::ImportArgs;
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Watch, rows};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::CliResult;
@@ -143,62 +142,53 @@ fn parse_lifetime(text: &str) -> Result<Duration, String> {
 }
 
 impl Target {
-    fn fields(&self) -> Value {
-        let [ip, user, issuer, client] = [&self.ip, &self.user, &self.issuer, &self.client]
-            .map(|it| it.as_deref().unwrap_or(""));
-        json!({"ip": ip, "user": user, "issuer": issuer, "client": client})
+    fn fields(&self) -> [String; 4] {
+        [&self.ip, &self.user, &self.issuer, &self.client].map(|it| it.clone().unwrap_or_default())
     }
 }
 
 impl Terms {
-    /// `body` with the reason and the lifetime.
-    fn added_to(&self, mut body: Value) -> String {
-        body["reason"] = json!(self.reason);
-        body["expires_seconds"] = json!(self.lifetime.map_or(0, |time| time.as_secs()));
-        body.to_string()
+    fn expires_seconds(&self) -> u64 {
+        self.lifetime.map_or(0, |time| time.as_secs())
     }
 }
 
 impl BlocksArgs {
     pub(super) fn run(&self) -> CliResult {
-        let client = &self.reach;
+        let node = &self.reach;
         match &self.command {
             BlocksCommand::Create { target, terms } => {
-                let path = format!("/v1/blocks?dry_run={}", terms.dry_run);
-                let response = client.post(&path, &terms.added_to(target.fields()))?;
-                print_warnings(&response.read::<BlockCreated>()?.warnings);
-                client.print(&response, |it: &BlockCreated| vec![it.block.id.clone()], created)?;
+                let [ip, user, issuer, client] = target.fields();
+                let reason = terms.reason.clone();
+                let expires_seconds = terms.expires_seconds();
+                let body = op::BlockRequest { ip, user, issuer, client, reason, expires_seconds };
+                let response = node.call(&op::CreateBlock { dry_run: terms.dry_run, body })?;
+                print_warnings(&response.read()?.warnings);
+                node.print(&response, |it: &BlockCreated| vec![it.block.id.clone()], created)?;
             }
-            BlocksCommand::Import(import) => return import.run(client),
+            BlocksCommand::Import(import) => return import.run(node),
             BlocksCommand::List { ip, contains, n, after } => {
-                let request = ListRequest {
-                    target: format!("/v1/blocks?ip={}&contains={}", encode(ip), encode(contains)),
-                    field: "blocks",
-                    takes_limit: true,
-                    is_scanned: false,
-                    rows_max: *n,
-                    after: after.as_deref(),
-                    remedy: "narrow the list with `--ip` or `--contains`",
-                };
-                client.list(Watch::default(), &request, |all: &Blocks| ids(&all.blocks), list)?;
+                let [ip, contains] = [ip, contains].map(|text| Some(text.clone()));
+                let op = op::ListBlocks { ip, contains, after: after.clone(), limit: rows(*n) };
+                let remedy = "narrow the list with `--ip` or `--contains`";
+                node.list(Watch::default(), &op, remedy, |all: &Blocks| ids(&all.blocks), list)?;
             }
             BlocksCommand::Delete { id, target, reason, consent } => {
-                let (mut body, mut dry_run) = (target.fields(), consent.is_dry_run());
+                let mut dry_run = consent.is_dry_run();
                 if let Some(reason) = reason {
                     let change = format!("delete all blocks with the reason `{reason}`");
                     let command = format!("tollgate blocks delete --reason {:?}", sanitize(reason));
                     dry_run = consent.confirm(&change, reason, &command)? == RunMode::DryRun;
-                    body["reason"] = json!(reason);
                 }
+                let [ip, user, issuer, client] = target.fields();
+                let reason = reason.clone().unwrap_or_default();
+                let body = op::DeleteBlocksRequest { ip, user, issuer, client, reason };
                 let response = match id {
-                    Some(id) => {
-                        client.delete(&format!("/v1/blocks/{}?dry_run={dry_run}", encode(id)))
-                    }
-                    None => client
-                        .post(&format!("/v1/blocks/delete?dry_run={dry_run}"), &body.to_string()),
-                }?;
-                print_warnings(&response.read::<BlocksDeleted>()?.warnings);
-                client.print(&response, |all: &BlocksDeleted| ids(&all.blocks), deleted)?;
+                    Some(id) => node.call(&op::DeleteBlock { id: id.clone(), dry_run })?,
+                    None => node.call(&op::DeleteBlocks { dry_run, body })?,
+                };
+                print_warnings(&response.read()?.warnings);
+                node.print(&response, |all: &BlocksDeleted| ids(&all.blocks), deleted)?;
             }
         }
         Ok(Exit::Success)

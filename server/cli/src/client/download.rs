@@ -9,7 +9,7 @@ use http_body_util::BodyExt as _;
 use tollgate_http::Body;
 
 use super::transport::{self, AdminRequest, TransportError};
-use super::{Session, cancelled, check_status, transport_error};
+use super::{Session, call, cancelled, check_status, transport_error};
 use crate::error::CliError;
 
 /// The longest wait for the next part. The node may first fetch a group from another member.
@@ -28,8 +28,12 @@ pub(crate) struct Download {
 }
 
 impl Session {
-    /// Sends a POST, and waits for the head of its response.
-    pub(crate) fn download(mut self, target: &str) -> Result<Download, CliError> {
+    /// Starts a backup, and waits for the head of its response.
+    pub(crate) fn download(
+        mut self,
+        op: &tollgate_admin_api::op::Backup,
+    ) -> Result<Download, CliError> {
+        let target = &call::encode(op)?.target();
         let request =
             AdminRequest { method: Method::POST, target: target.to_owned(), body: String::new() };
         let config = self.connection.clone();

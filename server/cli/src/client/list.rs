@@ -4,37 +4,30 @@ use std::collections::BTreeSet;
 
 use http::Method;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use tollgate_admin_api::query::{SCANNED_ROWS_MAX, encode};
+use tollgate_admin_api::endpoint::{EndpointOption, Kind, Operation, Request};
+use tollgate_admin_api::query::{ROWS_MAX, encode};
 
-use super::{AdminClient, Session, Watch};
+use super::{AdminClient, Reply, Session, Watch, call};
 use crate::error::{CliError, next};
 use crate::exit::Cause;
 use crate::output::{JsonOutput, Style, print_out, print_warnings, sanitize};
-
-/// The most rows that every list returns for `limit`.
-const PAGE_ROWS: usize = 1_000;
 
 /// Pages of one list: far more than a node has, and finite if a node never ends the list.
 const PAGES_MAX: usize = 100_000;
 
 /// A request for a list.
 #[derive(Debug, Default)]
-pub(crate) struct ListRequest<'a> {
+struct ListRequest {
     /// The path and a query, without the parameters for paging.
-    pub(crate) target: String,
+    target: String,
     /// The field of the response that has the rows.
-    pub(crate) field: &'a str,
-    /// Whether the endpoint takes the size of a page as `limit`.
-    pub(crate) takes_limit: bool,
-    /// Whether each page scans the ledger, and may have [`SCANNED_ROWS_MAX`] rows.
-    pub(crate) is_scanned: bool,
+    field: &'static str,
+    /// The greatest `limit`, if the endpoint takes the size of a page.
+    page_max: Option<usize>,
     /// The most rows that the user wants.
-    pub(crate) rows_max: Option<u32>,
-    /// The cursor after which the list starts.
-    pub(crate) after: Option<&'a str>,
-    /// How to see the missing rows, if the node offers no next page.
-    pub(crate) remedy: &'a str,
+    rows_max: Option<usize>,
+    /// The cursor after which the list starts, or nothing.
+    after: String,
 }
 
 /// A list response's paging fields. Each endpoint has some of them.
@@ -49,39 +42,54 @@ struct ListState {
 }
 
 impl AdminClient {
-    /// Prints a list, once or repeatedly, with the node's warnings.
-    pub(crate) fn list<T: DeserializeOwned>(
+    /// Prints a list, once or repeatedly, with the node's warnings. The operation's `limit` bounds
+    /// the rows of all pages. `remedy` says how to see missing rows if the node offers no next page.
+    pub(crate) fn list<O: Operation>(
         &self,
         watch: Watch,
-        request: &ListRequest<'_>,
-        names: impl Fn(&T) -> Vec<String>,
-        table: impl Fn(&T, &Style) -> String,
+        op: &O,
+        remedy: &str,
+        names: impl Fn(&O::Response) -> Vec<String>,
+        table: impl Fn(&O::Response, &Style) -> String,
+    ) -> Result<Reply<O::Response>, CliError> {
+        let text = |list: &JsonOutput| self.output.text(list, &names, &table);
+        self.print_list(watch, &ListRequest::new(call::encode(op)?), remedy, &text).map(Reply::new)
+    }
+
+    fn print_list(
+        &self,
+        watch: Watch,
+        request: &ListRequest,
+        remedy: &str,
+        text: &dyn Fn(&JsonOutput) -> Result<String, CliError>,
     ) -> Result<JsonOutput, CliError> {
         let fetch = |node: &mut Session| request.fetch(|target| node.send(Method::GET, target, ""));
         let print = |(list, state): &(JsonOutput, ListState), before: &str| {
-            print_out(&format!("{before}{}", self.output.text(list, &names, &table)?))?;
+            print_out(&format!("{before}{}", text(list)?))?;
             print_warnings(&state.warnings);
-            state.notice(request.remedy).map_or(Ok(()), |notice| self.print_more(&notice))
+            state.notice(remedy).map_or(Ok(()), |notice| self.print_more(&notice))
         };
-        Ok(self.repeat(watch, fetch, print)?.0)
+        Ok(self.repeat(watch, &fetch, &print)?.0)
     }
 
     /// Fetches a list without printing it.
-    pub(crate) fn fetch_list(&self, request: &ListRequest<'_>) -> Result<JsonOutput, CliError> {
+    pub(crate) fn fetch_list<O: Operation>(&self, op: &O) -> Result<Reply<O::Response>, CliError> {
+        let request = ListRequest::new(call::encode(op)?);
         let mut node = self.session()?;
-        Ok(request.fetch(|target| node.send(Method::GET, target, ""))?.0)
+        Ok(Reply::new(request.fetch(|target| node.send(Method::GET, target, ""))?.0))
     }
 
     /// Gives `read` each page of a list. It returns the cursor of the next one.
-    pub(crate) fn read_pages(
+    pub(crate) fn read_pages<O: Operation>(
         &self,
-        request: &ListRequest<'_>,
-        mut read: impl FnMut(JsonOutput) -> Result<Option<String>, CliError>,
+        op: &O,
+        mut read: impl FnMut(Reply<O::Response>) -> Result<Option<String>, CliError>,
     ) -> Result<(), CliError> {
+        let request = ListRequest::new(call::encode(op)?);
         let (mut node, mut after) = (self.session()?, None);
         for _ in 0..PAGES_MAX {
-            after =
-                read(node.send(Method::GET, &request.target(after.as_deref(), PAGE_ROWS), "")?)?;
+            let target = request.target(after.as_deref(), ROWS_MAX);
+            after = read(Reply::new(node.send(Method::GET, &target, "")?))?;
             if after.is_none() {
                 return Ok(());
             }
@@ -95,20 +103,21 @@ impl AdminClient {
     }
 }
 
-impl<'a> ListRequest<'a> {
-    /// A request to an endpoint that takes `limit` and `after`.
-    pub(crate) fn paged(
-        target: String,
-        field: &'a str,
-        rows_max: Option<u32>,
-        after: Option<&'a str>,
-    ) -> Self {
-        Self { target, field, takes_limit: true, rows_max, after, ..Self::default() }
-    }
-
-    /// The same request, in few large pages.
-    pub(crate) fn scanned(self) -> Self {
-        Self { is_scanned: true, ..self }
+impl ListRequest {
+    fn new(mut request: Request) -> Self {
+        let mut list = Self { after: request.take("after"), ..Self::default() };
+        for option in request.endpoint.options {
+            if let EndpointOption::Paged(field) = option {
+                list.field = field;
+            }
+        }
+        for param in request.endpoint.params {
+            if let ("limit", Kind::Count { max, .. }) = (param.name, param.kind) {
+                list.page_max = Some(max);
+                list.rows_max = request.take("limit").parse().ok();
+            }
+        }
+        Self { target: request.target(), ..list }
     }
 
     /// The last page with the rows of all pages, and its state with the warnings of all.
@@ -116,21 +125,21 @@ impl<'a> ListRequest<'a> {
         &self,
         mut get: impl FnMut(&str) -> Result<JsonOutput, CliError>,
     ) -> Result<(JsonOutput, ListState), CliError> {
-        let mut wanted = self.rows_max.map_or(usize::MAX, |rows| rows as usize);
-        let mut page = get(&self.target(self.after, wanted.min(PAGE_ROWS)))?;
+        let mut wanted = self.rows_max.unwrap_or(usize::MAX);
+        let mut page = get(&self.target(Some(&self.after), wanted.min(ROWS_MAX)))?;
         let mut state: ListState = page.read()?;
         if state.next.is_none() {
             return Ok((page, state));
         }
         let mut rows = Vec::new();
         wanted = wanted.saturating_sub(page.append_items(self.field, &mut rows)?);
-        let mut size = if self.is_scanned { SCANNED_ROWS_MAX } else { PAGE_ROWS };
+        let mut size = self.page_max.unwrap_or(ROWS_MAX);
         for _ in 1..PAGES_MAX {
             let Some(after) = state.next.as_deref().filter(|_| wanted > 0) else { break };
             page = match get(&self.target(Some(after), wanted.min(size))) {
                 // An older node refuses a large page, and a slow link may not carry it in time.
-                Err(_) if wanted.min(size) > PAGE_ROWS => {
-                    size = PAGE_ROWS;
+                Err(_) if wanted.min(size) > ROWS_MAX => {
+                    size = ROWS_MAX;
                     continue;
                 }
                 page => page?,
@@ -148,13 +157,13 @@ impl<'a> ListRequest<'a> {
     /// Older nodes reject `after` where they have no pages, so it is sent only if it is set.
     fn target(&self, after: Option<&str>, rows: usize) -> String {
         let mut target = self.target.clone();
-        if self.takes_limit {
+        if self.page_max.is_some() {
             target.push_str(&format!("&limit={rows}"));
         }
         if let Some(after) = after.filter(|after| !after.is_empty()) {
             target.push_str(&format!("&after={}", encode(after)));
         }
-        target
+        if target.contains('?') { target } else { target.replacen('&', "?", 1) }
     }
 }
 
@@ -174,6 +183,11 @@ impl ListState {
     }
 }
 
+/// The `limit` of a list, for a flag that bounds its rows.
+pub(crate) fn rows(flag: Option<u32>) -> usize {
+    flag.map_or(0, |rows| rows as usize)
+}
+
 fn too_many_pages() -> CliError {
     let message = format!("the list has more than {PAGES_MAX} pages; select fewer rows");
     CliError::new(Cause::Other, message, next::OWN_HELP)
@@ -186,12 +200,12 @@ mod tests {
     use super::*;
 
     /// Fetches from a node that has these pages. Returns the result, its state and the targets.
-    fn fetch(rows_max: Option<u32>, pages: &[Value]) -> (Value, ListState, Vec<String>) {
+    fn fetch(rows_max: Option<usize>, pages: &[Value]) -> (Value, ListState, Vec<String>) {
         let target = "/l?a=b".to_owned();
         let request = ListRequest {
             target,
             field: "rows",
-            takes_limit: true,
+            page_max: Some(ROWS_MAX),
             rows_max,
             ..Default::default()
         };
@@ -232,14 +246,18 @@ mod tests {
         ] {
             let (mut pages, mut sizes) = (pages().into_iter(), Vec::new());
             let get = |target: &str| {
-                let size: usize = target.split(['=', '&']).nth(2).unwrap().parse().unwrap();
+                let size: usize = target.split(['=', '&']).nth(1).unwrap().parse().unwrap();
                 sizes.push(size);
                 if size > node_max {
                     return Err(CliError::new(Cause::Usage, "too large", next::OWN_HELP));
                 }
                 JsonOutput::from_value(&pages.next().unwrap())
             };
-            let request = ListRequest::paged("/l?".to_owned(), "rows", None, None).scanned();
+            let find = tollgate_admin_api::op::FindCounters::parse("", "", b"").unwrap();
+            let request = ListRequest::new(find.to_request().unwrap());
+            assert_eq!((request.field, request.rows_max), ("counters", Some(100)));
+            assert_eq!(request.target(Some("a"), 1), "/v1/counters?limit=1&after=a");
+            let request = ListRequest { field: "rows", rows_max: None, ..request };
             let list: Value = request.fetch(get).unwrap().0.read().unwrap();
             assert_eq!((list["rows"].as_array().unwrap().len(), &*sizes), (4, expected));
         }

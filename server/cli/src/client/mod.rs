@@ -1,5 +1,6 @@
 //! The admin API client: sends requests to a node and maps failures to CLI errors.
 
+mod call;
 mod connection;
 mod download;
 mod endpoint;
@@ -21,9 +22,10 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tollgate_admin_api::view::ErrorBody;
 
+pub(super) use self::call::Reply;
 use self::connection::{ConnectionArgs, ConnectionConfig};
 use self::endpoint::Endpoint;
-pub(super) use self::list::ListRequest;
+pub(super) use self::list::rows;
 use self::transport::{AdminRequest, TransportError};
 pub(super) use self::watch::Watch;
 use super::error::{CliError, next};
@@ -66,45 +68,20 @@ impl AdminClient {
         self.flags.socket.is_some() || self.flags.endpoint.is_some()
     }
 
-    /// Sends a GET.
-    pub(super) fn get(&self, target: &str) -> Result<JsonOutput, CliError> {
-        self.session()?.send(Method::GET, target, "")
-    }
-
-    /// Sends a POST.
-    pub(super) fn post(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
-        self.session()?.send(Method::POST, target, body)
-    }
-
-    /// Sends a PATCH.
-    pub(super) fn patch(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
-        self.session()?.send(Method::PATCH, target, body)
-    }
-
-    /// Sends a PUT.
-    pub(super) fn put(&self, target: &str, body: &str) -> Result<JsonOutput, CliError> {
-        self.session()?.send(Method::PUT, target, body)
-    }
-
-    /// Sends a DELETE.
-    pub(super) fn delete(&self, target: &str) -> Result<JsonOutput, CliError> {
-        self.session()?.send(Method::DELETE, target, "")
-    }
-
     /// Prints an answer: `names` are its keys or names, `table` makes it readable.
     pub(super) fn print<T: DeserializeOwned>(
         &self,
-        response: &JsonOutput,
+        response: &Reply<T>,
         names: impl FnOnce(&T) -> Vec<String>,
         table: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), CliError> {
-        self.output.print(response, names, table)
+        self.output.print(&response.json, names, table)
     }
 
     /// Prints a response without breaking lines at the terminal's width.
     pub(super) fn print_unwrapped<T: DeserializeOwned>(
         &self,
-        response: &JsonOutput,
+        response: &Reply<T>,
         names: impl FnOnce(&T) -> Vec<String>,
         text: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), CliError> {
@@ -117,7 +94,7 @@ impl AdminClient {
     /// Prints one item of a stream: a line, or a YAML document.
     pub(super) fn print_item<T: DeserializeOwned>(
         &self,
-        item: &JsonOutput,
+        item: &Reply<T>,
         names: impl FnOnce(&T) -> Vec<String>,
         line: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), CliError> {
@@ -167,12 +144,7 @@ impl Session {
     }
 
     /// Sends one request to a node.
-    pub(super) fn send(
-        &mut self,
-        method: Method,
-        target: &str,
-        body: &str,
-    ) -> Result<JsonOutput, CliError> {
+    fn send(&mut self, method: Method, target: &str, body: &str) -> Result<JsonOutput, CliError> {
         let (status, body) = self.exchange(method, target, body)?;
         check_status(status, body, target)
     }

@@ -3,29 +3,29 @@
 use std::time::Duration;
 
 use http::Method;
-use serde::de::DeserializeOwned;
+use tollgate_admin_api::endpoint::Operation;
 
 use super::transport::{AdminRequest, exchange};
-use super::{Session, cancelled, check_status, transport_error};
+use super::{Reply, Session, call, cancelled, check_status, transport_error};
 use crate::error::{CliError, next};
 use crate::exit::{Cause, Exit};
-use crate::output::JsonOutput;
 
 /// The pause between requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Session {
-    /// Polls `target` until `is_done` holds, for at most `timeout`. Also waits for a node that is
+    /// Repeats a GET until `is_done` holds, for at most `timeout`. Also waits for a node that is
     /// not up yet.
     ///
     /// # Errors
     /// A permanent error at once; otherwise the last error, at the timeout.
-    pub(crate) fn wait_for<T: DeserializeOwned>(
+    pub(crate) fn wait_for<O: Operation>(
         &mut self,
-        target: &str,
+        op: &O,
         timeout: Duration,
-        is_done: impl Fn(&T) -> bool,
-    ) -> Result<JsonOutput, CliError> {
+        is_done: impl Fn(&O::Response) -> bool,
+    ) -> Result<Reply<O::Response>, CliError> {
+        let target = &call::encode(op)?.target();
         let Self { connection, runtime, interrupt } = self;
         let late =
             format!("no response from {} within {}s", connection.endpoint, timeout.as_secs_f64());
@@ -62,6 +62,6 @@ impl Session {
                 result = tokio::time::timeout(timeout, polling) => result.ok(),
             }
         });
-        result.unwrap_or(Err(last))
+        result.unwrap_or(Err(last)).map(Reply::new)
     }
 }

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use http::Method;
-use serde::de::DeserializeOwned;
+use tollgate_admin_api::endpoint::Operation;
 
 use super::{AdminClient, Session};
 use crate::duration;
@@ -38,30 +37,30 @@ impl AdminClient {
         Watch { watch: watch.watch.or(is_interactive.then_some(Duration::from_secs(2))) }
     }
 
-    /// Prints the response for `target`, once or repeatedly: in place on a terminal, otherwise as
+    /// Prints the response to `op`, once or repeatedly: in place on a terminal, otherwise as
     /// successive blocks.
     ///
     /// # Errors
     /// As for one request, but after the first response an unreachable node is retried.
-    pub(crate) fn show<T: DeserializeOwned>(
+    pub(crate) fn show<O: Operation>(
         &self,
         watch: Watch,
-        target: &str,
-        names: impl Fn(&T) -> Vec<String>,
-        table: impl Fn(&T, &Style) -> String,
-    ) -> Result<T, CliError> {
+        op: &O,
+        names: impl Fn(&O::Response) -> Vec<String>,
+        table: impl Fn(&O::Response, &Style) -> String,
+    ) -> Result<O::Response, CliError> {
         let print = |response: &JsonOutput, before: &str| {
             print_out(&format!("{before}{}", self.output.text(response, &names, &table)?))
         };
-        self.repeat(watch, |node| node.send(Method::GET, target, ""), print)?.read()
+        self.repeat(watch, &|node| Ok(node.call(op)?.json), &print)?.read()
     }
 
     /// Fetches a result and prints it after the given text. Returns only without `--watch`.
     pub(super) fn repeat<R>(
         &self,
         watch: Watch,
-        fetch: impl Fn(&mut Session) -> Result<R, CliError>,
-        print: impl Fn(&R, &str) -> Result<(), CliError>,
+        fetch: &dyn Fn(&mut Session) -> Result<R, CliError>,
+        print: &dyn Fn(&R, &str) -> Result<(), CliError>,
     ) -> Result<R, CliError> {
         let mut node = self.session()?;
         let mut is_first = true;

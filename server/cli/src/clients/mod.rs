@@ -3,16 +3,15 @@
 mod render;
 
 use clap::{Args, Subcommand};
-use serde_json::{Map, Value, json};
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op::{self, ClientStatus};
 use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients};
 use tollgate_config::KeyQuotaText;
 
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Reply, Watch, rows};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
-use super::output::{JsonOutput, print_warnings, sanitize};
+use super::output::{print_warnings, sanitize};
 
 const AFTER_HELP: &str = "\
 A client is the customer that API keys and JWTs name. Its record is optional,
@@ -79,7 +78,7 @@ pub(super) struct ClientsArgs {
     reach: AdminClient,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Clone, Debug, Subcommand)]
 enum ClientsCommand {
     /// Create a client's record
     #[command(after_help = CREATE_HELP)]
@@ -141,7 +140,7 @@ enum ClientsCommand {
     },
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct Target {
     /// Name of the client, as in its API keys and JWTs
     name: String,
@@ -150,7 +149,7 @@ struct Target {
     dry_run: bool,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct Settings {
     /// Tier of all its API keys and JWTs
     #[arg(long)]
@@ -170,23 +169,35 @@ struct Settings {
 }
 
 impl Settings {
-    /// The fields that were given. An empty value becomes null if it `removes`, and is else left out.
-    fn body(&self, removes: bool) -> Value {
-        let map = |pairs: &[(String, String)]| {
-            let kept = pairs.iter().filter(|(_, value)| removes || !value.is_empty());
-            let pair = |(name, value): &(String, String)| {
-                (name.clone(), json!(Some(value).filter(|it| !it.is_empty())))
-            };
-            kept.map(pair).collect::<Map<_, _>>()
-        };
-        let mut body = json!({"limits": map(&self.limits), "labels": map(&self.labels)});
-        self.tier.iter().for_each(|tier| body["tier"] = json!(tier));
-        self.billing_day.iter().for_each(|day| body["billing_day"] = json!(day));
-        if !self.providers.is_empty() {
-            body["providers"] =
-                self.providers.iter().filter(|it| !it.is_empty()).cloned().collect();
+    /// An empty value sets nothing.
+    fn into_new(self, name: String) -> op::CreateClientRequest {
+        let is_set = |(_, value): &(String, String)| !value.is_empty();
+        op::CreateClientRequest {
+            name,
+            providers: self.providers(),
+            tier: self.tier.unwrap_or_default(),
+            limits: self.limits.into_iter().filter(is_set).collect(),
+            billing_day: self.billing_day.map_or(0, u64::from),
+            labels: self.labels.into_iter().filter(is_set).collect(),
         }
-        body
+    }
+
+    /// An empty value removes its setting.
+    fn into_change(self) -> op::UpdateClientRequest {
+        let entry = |(name, value): (String, String)| (name, (!value.is_empty()).then_some(value));
+        op::UpdateClientRequest {
+            providers: self.providers(),
+            tier: self.tier,
+            limits: self.limits.into_iter().map(entry).collect(),
+            billing_day: self.billing_day.map(u64::from),
+            labels: self.labels.into_iter().map(entry).collect(),
+            status: None,
+        }
+    }
+
+    fn providers(&self) -> Option<Vec<String>> {
+        let named = self.providers.iter().filter(|name| !name.is_empty());
+        (!self.providers.is_empty()).then(|| named.cloned().collect())
     }
 }
 
@@ -213,62 +224,44 @@ fn parse_day(text: &str) -> Result<u8, &'static str> {
 impl ClientsArgs {
     pub(super) fn run(&self) -> CliResult {
         let node = &self.reach;
-        let path =
-            |name: &str, dry_run: bool| format!("/v1/clients/{}?dry_run={dry_run}", encode(name));
-        let change = |Target { name, dry_run }: &Target, body: Value| {
-            node.patch(&path(name, *dry_run), &body.to_string())
-        };
-        let response = match &self.command {
+        let change =
+            |Target { name, dry_run }, body| node.call(&op::ChangeClient { name, dry_run, body });
+        let status = |it| op::UpdateClientRequest { status: Some(it), ..Default::default() };
+        let response = match self.command.clone() {
             ClientsCommand::List { contains, tier, status, n, after } => {
-                let [contains, tier, status] =
-                    [contains, tier, status].map(|it| encode(it.as_deref().unwrap_or_default()));
-                let target = format!("/v1/clients?contains={contains}&tier={tier}&status={status}");
+                let op = op::ListClients { contains, tier, status, after, limit: rows(n) };
                 let names = |all: &Clients| all.clients.iter().map(|it| it.name.clone()).collect();
-                node.list(
-                    Watch::default(),
-                    &ListRequest::paged(target, "clients", *n, after.as_deref()),
-                    names,
-                    render::list,
-                )?;
+                node.list(Watch::default(), &op, "", names, render::list)?;
                 return Ok(Exit::Success);
             }
             ClientsCommand::Show { name } => {
-                let response = node.get(&format!("/v1/clients/{}", encode(name)))?;
-                print_warnings(&response.read::<ClientRow>()?.warnings);
+                let response = node.call(&op::ShowClient { name })?;
+                print_warnings(&response.read()?.warnings);
                 node.print(&response, |it: &ClientRow| vec![it.name.clone()], render::detail)?;
                 return Ok(Exit::Success);
             }
             ClientsCommand::Create { target: Target { name, dry_run }, settings } => {
-                let mut body = settings.body(false);
-                body["name"] = json!(name);
-                node.post(&format!("/v1/clients?dry_run={dry_run}"), &body.to_string())
+                node.call(&op::CreateClient { dry_run, body: settings.into_new(name) })
             }
-            ClientsCommand::Set { target, settings, create: true } => {
-                node.put(&path(&target.name, target.dry_run), &settings.body(true).to_string())
+            ClientsCommand::Set { target: Target { name, dry_run }, settings, create: true } => {
+                node.call(&op::UpsertClient { name, dry_run, body: settings.into_change() })
             }
-            ClientsCommand::Set { target, settings, .. } => change(target, settings.body(true)),
-            ClientsCommand::Suspend(target) => change(target, json!({"status": "suspended"})),
-            ClientsCommand::Resume(target) => change(target, json!({"status": "active"})),
+            ClientsCommand::Set { target, settings, .. } => change(target, settings.into_change()),
+            ClientsCommand::Suspend(target) => change(target, status(ClientStatus::Suspended)),
+            ClientsCommand::Resume(target) => change(target, status(ClientStatus::Active)),
             ClientsCommand::Delete { name, consent } => {
-                let command = format!("tollgate clients delete {:?}", sanitize(name));
-                let mode = consent.confirm(
-                    &format!("delete the record of client `{name}`"),
-                    name,
-                    &command,
-                )?;
-                node.delete(&path(name, mode == RunMode::DryRun))
+                let command = format!("tollgate clients delete {:?}", sanitize(&name));
+                let change = format!("delete the record of client `{name}`");
+                let dry_run = consent.confirm(&change, &name, &command)? == RunMode::DryRun;
+                node.call(&op::DeleteClient { name, dry_run })
             }
         };
         self.print_change(&response?)?;
         Ok(Exit::Success)
     }
 
-    fn print_change(&self, response: &JsonOutput) -> Result<(), CliError> {
-        response
-            .read::<ClientChanged>()?
-            .after
-            .iter()
-            .for_each(|row| print_warnings(&row.warnings));
+    fn print_change(&self, response: &Reply<ClientChanged>) -> Result<(), CliError> {
+        response.read()?.after.iter().for_each(|row| print_warnings(&row.warnings));
         let name = |it: &ClientChanged| {
             it.after.iter().chain(&it.before).take(1).map(|it| it.name.clone()).collect()
         };

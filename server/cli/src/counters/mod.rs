@@ -4,13 +4,14 @@ mod render;
 mod selector;
 
 use clap::{Args, Subcommand, ValueEnum};
-use tollgate_admin_api::query::{encode, parse_key};
+use tollgate_admin_api::op;
+use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::{ClockSet, CounterRow, Counters, Reset, UsageDeleted};
 use tollgate_core::text::counted;
 
 use self::render::{list, reset_text, show};
 use self::selector::CounterSelector;
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Watch, rows};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::error::{CliError, CliResult};
 use super::exit::Exit;
@@ -189,15 +190,17 @@ impl CountersArgs {
         let client = &self.reach;
         match &self.command {
             CountersCommand::Find { text, domain, over, limit, after, watch } => {
-                let text = encode(&text.join(" "));
-                let domain = encode(domain.as_deref().unwrap_or_default());
-                let target = format!("/v1/counters?contains={text}&domain={domain}&over={over}");
-                let request =
-                    ListRequest::paged(target, "counters", *limit, after.as_deref()).scanned();
-                client.list(*watch, &request, names, list)?;
+                let op = op::FindCounters {
+                    domain: domain.clone(),
+                    contains: Some(text.join(" ")),
+                    over: *over,
+                    after: after.clone(),
+                    limit: rows(*limit),
+                };
+                client.list(*watch, &op, "", names, list)?;
             }
             CountersCommand::Show { counter } => {
-                let body = client.get(&format!("/v1/counters/{}", counter.resolve(client)?))?;
+                let body = client.call(&op::ShowCounter { key: counter.resolve(client)? })?;
                 client.print(&body, name, show)?;
             }
             CountersCommand::Reset { counter, release, consent } => {
@@ -212,10 +215,9 @@ impl CountersArgs {
                     SortBy::Hits => "hits",
                     SortBy::Used => "fill",
                 };
-                let target = format!("/v1/counters/top?by={by}&n={n}");
+                let op = op::TopCounters { by: Some(by.to_owned()), n: *n as usize };
                 let remedy = "increase `-n`, or list all counters with `tollgate counters find`";
-                let request = ListRequest { target, remedy, ..ListRequest::default() };
-                client.list(*watch, &request, names, list)?;
+                client.list(*watch, &op, remedy, names, list)?;
             }
         }
         Ok(Exit::Success)
@@ -231,8 +233,8 @@ impl CountersArgs {
         let dry_run =
             consent.confirm(&change, word, &format!("tollgate counters purge {flags}"))?
                 == RunMode::DryRun;
-        let body = serde_json::json!({"limit": limit, "client": client}).to_string();
-        let response = self.reach.post(&format!("/v1/usage/delete?dry_run={dry_run}"), &body)?;
+        let body = op::PurgeRequest { limit: limit.to_owned(), client: client.to_owned() };
+        let response = self.reach.call(&op::DeleteUsage { dry_run, body })?;
         let verb = if dry_run { "Would delete" } else { "Deleted" };
         let text =
             |it: &UsageDeleted, _: &_| format!("{verb} {}", counted(it.deleted, "durable counter"));
@@ -243,7 +245,7 @@ impl CountersArgs {
         let change = "set the counters' clock, and move hits with a later date to the present";
         let mode = consent.confirm(change, "set-clock", "tollgate counters set-clock")?;
         let dry_run = mode == RunMode::DryRun;
-        let response = self.reach.post(&format!("/v1/usage/set-clock?dry_run={dry_run}"), "{}")?;
+        let response = self.reach.call(&op::SetClock { dry_run })?;
         let [set, redate] =
             if dry_run { ["Would set", "Would redate"] } else { ["Set", "Redated"] };
         let text = |it: &ClockSet, _: &_| {
@@ -264,7 +266,7 @@ impl CountersArgs {
         consent: ConfirmArgs,
     ) -> Result<(), CliError> {
         let (given, key) = (counter.text(), counter.resolve(&self.reach)?);
-        let (client, target) = (&self.reach, format!("/v1/counters/{key}"));
+        let client = &self.reach;
         let (and, flag) = match release {
             true => (" and release its reservations", " --release"),
             false => ("", ""),
@@ -272,16 +274,13 @@ impl CountersArgs {
         let change = format!("reset counter `{given}`{and}");
         let command_line = format!("tollgate counters reset {key}{flag}");
         let dry_run = consent.confirm(&change, &given, &command_line)? == RunMode::DryRun;
-        // Older nodes do not know this parameter.
-        let release = if release { "&release=true" } else { "" };
-        let target = format!("{target}?dry_run={dry_run}{release}");
         let names = |Reset { reset, .. }: &Reset| name(reset);
-        let response = client.delete(&target)?;
+        let response = client.call(&op::ResetCounter { key: key.clone(), release, dry_run })?;
         client.print(&response, names, reset_text)?;
         let notice = format!(
             "the counter has more reservations; see `tollgate reservations list --key {key}`"
         );
-        if response.read::<Reset>()?.more { client.print_more(&notice) } else { Ok(()) }
+        if response.read()?.more { client.print_more(&notice) } else { Ok(()) }
     }
 }
 

@@ -1,16 +1,17 @@
 //! Selects one counter by its key, or by its label as the tables print it.
 
 use clap::Args;
-use tollgate_admin_api::query::{encode, parse_key};
+use tollgate_admin_api::op;
+use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::Counters;
 
-use crate::client::{AdminClient, ListRequest};
+use crate::client::AdminClient;
 use crate::error::{CliError, next};
 use crate::exit::Cause;
 use crate::output::{counter_label, sanitize};
 
 /// Rows that a search for a label reads. The node matches substrings, and scans once per page.
-const CANDIDATES_MAX: u32 = 10_000;
+const CANDIDATES_MAX: usize = 10_000;
 
 /// The argument that names a counter.
 #[derive(Debug, Args)]
@@ -32,9 +33,14 @@ impl CounterSelector {
         if parse_key(&text).is_some() {
             return Ok(text);
         }
-        let target = format!("/v1/counters?contains={}", encode(&text));
-        let request = ListRequest::paged(target, "counters", Some(CANDIDATES_MAX), None);
-        only_match(&client.fetch_list(&request)?.read()?, &text)
+        let op = op::FindCounters {
+            domain: None,
+            contains: Some(text.clone()),
+            over: false,
+            after: None,
+            limit: CANDIDATES_MAX,
+        };
+        only_match(&client.fetch_list(&op)?.read()?, &text)
     }
 }
 

@@ -4,10 +4,8 @@ mod caller;
 mod request;
 
 use clap::{ArgGroup, Args};
-use serde_json::json;
-use tollgate_admin_api::view::{
-    Counters, EntryView, Explained, ExplainedDescriptor, ExplainedRequest,
-};
+use tollgate_admin_api::op;
+use tollgate_admin_api::view::{EntryView, Explained, ExplainedDescriptor};
 
 use self::request::RequestArgs;
 use super::client::AdminClient;
@@ -103,22 +101,19 @@ impl ExplainArgs {
                             pass `--domain tollgate --entry limit=NAME --entry KEY=VALUE`";
                 return Err(CliError::new(Cause::Usage, what, "tollgate explain --help"));
             }
-            let body = self.reach.post("/v1/explain/request", &self.request.body(url))?;
+            let body = self.reach.call(&op::ExplainRequest { body: self.request.body(url) })?;
             self.reach.print(&body, request::names, request::text)?;
-            let is_denied = self.exit_code && !body.read::<ExplainedRequest>()?.allowed;
+            let is_denied = self.exit_code && !body.read()?.allowed;
             return Ok(if is_denied { Exit::Denied } else { Exit::Success });
         }
         let (domain, descriptors) = match &self.domain {
             Some(domain) => (domain.clone(), self.given_descriptors()),
             None => self.nearest()?,
         };
-        let descriptor =
-            |entries: &Vec<EntryView>| json!({ "entries": entries, "hitsAddend": self.hits });
-        let descriptors: Vec<_> = descriptors.iter().map(descriptor).collect();
-        let request = json!({ "domain": domain, "descriptors": descriptors });
-        let body = self.reach.post("/v1/explain", &request.to_string())?;
+        let body = op::RateLimitJson::new(&domain, &descriptors, self.hits);
+        let body = self.reach.call(&op::Explain { body })?;
         self.reach.print(&body, names, text)?;
-        let is_denied = self.exit_code && body.read::<Explained>()?.overall == OVER;
+        let is_denied = self.exit_code && body.read()?.overall == OVER;
         Ok(if is_denied { Exit::Denied } else { Exit::Success })
     }
 
@@ -131,7 +126,8 @@ impl ExplainArgs {
 
     /// The domain and the descriptor of the counter that is nearest to its limit.
     fn nearest(&self) -> Result<(String, Vec<Vec<EntryView>>), CliError> {
-        let top: Counters = self.reach.get("/v1/counters/top?by=fill&n=20")?.read()?;
+        let top =
+            self.reach.call(&op::TopCounters { by: Some("fill".to_owned()), n: 20 })?.read()?;
         let mut candidates =
             top.counters.into_iter().filter_map(|row| Some((row.domain?, row.entries?)));
         let (domain, entries) = candidates.next().ok_or_else(|| {

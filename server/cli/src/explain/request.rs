@@ -5,7 +5,6 @@ use std::io::Read as _;
 use std::net::IpAddr;
 
 use clap::Args;
-use serde_json::json;
 use tollgate_admin_api::denial_reason;
 use tollgate_admin_api::view::{
     ChosenView, ExplainInput, ExplainedRequest, HeaderInput, LegView, LimitUseView, MetCounter,
@@ -68,8 +67,8 @@ fn certificate(path: &str) -> Result<String, String> {
 
 impl RequestArgs {
     /// The JSON request body.
-    pub(super) fn body(&self, url: &str) -> String {
-        let request = ExplainInput {
+    pub(super) fn body(&self, url: &str) -> ExplainInput {
+        ExplainInput {
             method: self.method.clone(),
             url: url.to_owned(),
             headers: self.headers.clone(),
@@ -79,8 +78,7 @@ impl RequestArgs {
             certificate: self.certificate.clone(),
             route: self.route.clone(),
             caller: self.caller.view(),
-        };
-        json!(request).to_string()
+        }
     }
 }
 

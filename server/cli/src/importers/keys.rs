@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Serialize;
 use tollgate_admin_api::keys::{validate_count, validate_field, validate_key_text};
+use tollgate_admin_api::op::CreateKeyRequest;
 use tollgate_admin_api::placeholder::Placeholder;
 use tollgate_config::{Issue, Issues, Report, excerpt};
 
@@ -145,8 +145,8 @@ impl std::fmt::Debug for KeyEntry {
     }
 }
 
-/// A key's metadata, as the admin API takes it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+/// A key's metadata.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyMetadata {
     pub(crate) client: String,
     pub(crate) name: String,
@@ -158,6 +158,14 @@ pub(crate) struct KeyMetadata {
 }
 
 impl KeyMetadata {
+    /// The attributes as the admin API takes them.
+    pub(crate) fn to_request(&self, default_tier: &str) -> CreateKeyRequest {
+        let Self { client, name, user, tier, roles, scopes, expires_seconds } = self.clone();
+        let tier = if tier.is_empty() { default_tier.to_owned() } else { tier };
+        let rest = CreateKeyRequest::default();
+        CreateKeyRequest { client, name, user, tier, roles, scopes, expires_seconds, ..rest }
+    }
+
     /// Appends the client's name to an error message.
     pub(crate) fn with_client(&self, reason: &str) -> String {
         match self.client.as_str() {

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use serde_json::json;
 use tollgate_admin_api::keys::IMPORTED_MAX;
+use tollgate_admin_api::op;
 use tollgate_admin_api::view::KeysImported;
 use tollgate_core::text::counted;
 use tollgate_core::time::{Clock as _, NANOS_PER_SECOND};
 use tollgate_runtime::clock::SystemClock;
 
-use crate::client::AdminClient;
+use crate::client::{AdminClient, Reply};
 use crate::error::CliError;
 use crate::exit::Cause;
 use crate::importers::{self, KeyFile};
-use crate::output::{Diagnostics, JsonOutput, Style, print_err, print_warnings, sanitize};
+use crate::output::{Diagnostics, Style, print_err, print_warnings, sanitize};
 
 /// The format of a file of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -104,7 +104,7 @@ pub(super) fn import(client: &AdminClient, import: &ImportKeysArgs) -> Result<()
     let all = uploader.send(*dry_run, progress)?;
     print_warnings(&all.warnings);
     let none = |_: &KeysImported| Vec::new();
-    client.print(&JsonOutput::from_value(&all)?, none, summary)
+    client.print(&Reply::from_value(&all)?, none, summary)
 }
 
 /// Sends keys to a node.
@@ -144,21 +144,13 @@ impl Uploader<'_> {
         dry_run: bool,
     ) -> Result<KeysImported, CliError> {
         let ImportKeysArgs { file, tier, allow_placeholders, .. } = self.import;
-        let with_tier = batch.iter().map(|key| {
-            let mut of = json!(key.metadata);
-            if key.metadata.tier.is_empty() {
-                of["tier"] = json!(tier);
-            }
-            json!({"key": key.key, "of": of})
-        });
-        let mut body = json!({"keys": with_tier.collect::<Vec<_>>()});
-        // An older node does not know the field.
-        if *allow_placeholders {
-            body["allow_placeholders"] = true.into();
-        }
-        let target = format!("/v1/keys/import?dry_run={dry_run}");
-        let response = self.client.post(&target, &body.to_string());
-        response
+        let keys = batch
+            .iter()
+            .map(|it| op::ImportEntry { key: it.key.clone(), of: it.metadata.to_request(tier) })
+            .collect();
+        let body = op::ImportKeysRequest { keys, allow_placeholders: *allow_placeholders };
+        self.client
+            .call(&op::ImportKeys { dry_run, body })
             .map_err(|failure| failure.map_message(|what| with_positions(what, file, batch)))?
             .read()
     }

@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
-use serde_json::{Value, json};
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
-use tollgate_admin_api::query::encode;
+use tollgate_admin_api::op::{self, RequestedStatus, UpdateKeyRequest};
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 use tollgate_config::KeyQuotaText;
 
@@ -22,7 +21,7 @@ use self::help::{
     ROTATE_HELP, SHOW_HELP, SUSPEND_HELP, UPDATE_HELP,
 };
 use self::import::ImportKeysArgs;
-use super::client::{AdminClient, ListRequest, Watch};
+use super::client::{AdminClient, Reply, Watch, rows};
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::{CliError, CliResult};
@@ -39,7 +38,7 @@ pub(super) struct KeysArgs {
     reach: AdminClient,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Clone, Debug, Subcommand)]
 enum KeysCommand {
     /// Create an API key and print it once
     #[command(after_help = CREATE_HELP)]
@@ -134,7 +133,7 @@ enum KeysCommand {
 }
 
 /// A key whose change needs confirmation.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct ConfirmedKeyArgs {
     /// Key ID: the ten characters before the last `_` of the key
     id: String,
@@ -143,7 +142,7 @@ struct ConfirmedKeyArgs {
 }
 
 /// The attributes that `create` and `update` set.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 struct KeyAttributes {
     /// Name for lists and audit events
     #[arg(long)]
@@ -189,7 +188,7 @@ impl Status {
 
 impl KeyAttributes {
     /// The fields of a body, without those that are not given.
-    fn fields(&self) -> Result<Value, CliError> {
+    fn into_change(self) -> Result<UpdateKeyRequest, CliError> {
         // Not in `parse_quota`: the released exit code of an invalid rate is 1, not 2.
         if let Some(error) =
             self.limits.iter().find_map(|(_, rate)| rate.parse::<KeyQuotaText>().err())
@@ -197,25 +196,15 @@ impl KeyAttributes {
             let message = format!("invalid `--limit`: {error}");
             return Err(CliError::new(Cause::Other, message, "tollgate limits list"));
         }
-        let mut fields = json!({});
-        let limits: BTreeMap<_, _> = self.limits.iter().cloned().collect();
-        for (name, value, is_given) in [
-            ("name", json!(self.name), self.name.is_some()),
-            ("tier", json!(self.tier), self.tier.is_some()),
-            ("roles", json!(self.roles), !self.roles.is_empty()),
-            ("scopes", json!(self.scopes), !self.scopes.is_empty()),
-            ("limits", json!(limits), !limits.is_empty()),
-            (
-                "expires_seconds",
-                json!(self.expires.map(|ttl| ttl.as_secs())),
-                self.expires.is_some(),
-            ),
-        ] {
-            if is_given {
-                fields[name] = value;
-            }
-        }
-        Ok(fields)
+        Ok(UpdateKeyRequest {
+            name: self.name,
+            tier: self.tier,
+            roles: Some(self.roles).filter(|roles| !roles.is_empty()),
+            scopes: Some(self.scopes).filter(|scopes| !scopes.is_empty()),
+            limits: Some(BTreeMap::from_iter(self.limits)).filter(|limits| !limits.is_empty()),
+            expires_seconds: self.expires.map(|ttl| ttl.as_secs()),
+            status: None,
+        })
     }
 }
 
@@ -240,100 +229,87 @@ fn parse_ttl(text: &str) -> Result<Duration, String> {
 impl KeysArgs {
     pub(super) fn run(&self) -> CliResult {
         let admin = &self.reach;
-        match &self.command {
+        match self.command.clone() {
             KeysCommand::Create { client, user, known, idempotency_key, dry_run } => {
-                let mut body = known.fields()?;
-                body["client"] = json!(client);
-                body["user"] = json!(user);
-                let target = format!("/v1/keys?dry_run={dry_run}");
-                let verb = if *dry_run { "Would create" } else { "Created" };
-                self.issue(&target, body, idempotency_key.as_deref(), verb)?;
+                let given = known.into_change()?;
+                let body = op::CreateKeyRequest {
+                    client,
+                    user,
+                    name: given.name.unwrap_or_default(),
+                    tier: given.tier.unwrap_or_default(),
+                    roles: given.roles.unwrap_or_default(),
+                    scopes: given.scopes.unwrap_or_default(),
+                    limits: given.limits.unwrap_or_default(),
+                    expires_seconds: given.expires_seconds.unwrap_or_default(),
+                    idempotency_key: idempotency_key.unwrap_or_default(),
+                };
+                let verb = if dry_run { "Would create" } else { "Created" };
+                self.print_issued(&admin.call(&op::CreateKey { dry_run, body })?, verb)?;
             }
             KeysCommand::List { client, contains, status, n, after } => {
-                let [client, contains] = [client, contains].map(|text| encode(text));
-                let status = status.map_or("", Status::name);
-                let target =
-                    format!("/v1/keys?client={client}&contains={contains}&status={status}");
-                let request = ListRequest::paged(target, "keys", *n, Some(after));
+                let [client, contains, after] = [client, contains, after].map(Some);
+                let status = status.map(|status| status.name().to_owned());
+                let op = op::ListKeys { client, contains, status, after, limit: rows(n) };
                 let ids = |page: &Keys| page.keys.iter().map(|key| key.id.clone()).collect();
-                admin.list(Watch::default(), &request, ids, render::list)?;
+                admin.list(Watch::default(), &op, "", ids, render::list)?;
             }
             KeysCommand::Show { id } => {
                 let ids = |key: &KeyRow| vec![key.id.clone()];
-                admin.print(&admin.get(&key_target(id, "", false))?, ids, render::detail)?;
+                admin.print(&admin.call(&op::ShowKey { id })?, ids, render::detail)?;
             }
             KeysCommand::Update { id, known, no_limits, dry_run } => {
-                let mut body = known.fields()?;
-                if *no_limits {
-                    body["limits"] = json!({});
+                let mut body = known.into_change()?;
+                if no_limits {
+                    body.limits = Some(BTreeMap::new());
                 }
-                self.update(id, &body, *dry_run)?;
+                self.print_change(&admin.call(&op::ChangeKey { id, dry_run, body })?)?;
             }
             KeysCommand::Rotate { id, overlap, idempotency_key, dry_run } => {
-                let body = json!({"overlap_seconds": overlap.as_secs()});
-                let verb = if *dry_run { "Would rotate" } else { "Rotated" };
-                self.issue(
-                    &key_target(id, "/rotate", *dry_run),
-                    body,
-                    idempotency_key.as_deref(),
-                    verb,
-                )?;
+                let body = op::RotateKeyRequest {
+                    overlap_seconds: Some(overlap.as_secs()),
+                    idempotency_key: idempotency_key.unwrap_or_default(),
+                };
+                let verb = if dry_run { "Would rotate" } else { "Rotated" };
+                self.print_issued(&admin.call(&op::RotateKey { id, dry_run, body })?, verb)?;
             }
-            KeysCommand::Suspend(changed) => self.set_status(changed, "suspended")?,
-            KeysCommand::Resume { id } => self.update(id, &json!({"status": "active"}), false)?,
-            KeysCommand::Revoke(changed) => self.set_status(changed, "revoked")?,
+            KeysCommand::Suspend(key) => self.disable(key, RequestedStatus::Suspended)?,
+            KeysCommand::Resume { id } => self.set_status(id, RequestedStatus::Active, false)?,
+            KeysCommand::Revoke(key) => self.disable(key, RequestedStatus::Revoked)?,
             KeysCommand::Delete(ConfirmedKeyArgs { id, consent }) => {
                 let change = format!("permanently delete API key `{id}`");
-                let command_line = format!("tollgate keys delete {}", sanitize(id));
-                let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
-                self.print_change(&admin.delete(&key_target(id, "", dry_run))?)?;
+                let command_line = format!("tollgate keys delete {}", sanitize(&id));
+                let dry_run = consent.confirm(&change, &id, &command_line)? == RunMode::DryRun;
+                self.print_change(&admin.call(&op::ForgetKey { id, dry_run })?)?;
             }
-            KeysCommand::Import(import) => import::import(admin, import)?,
+            KeysCommand::Import(import) => import::import(admin, &import)?,
         }
         Ok(Exit::Success)
     }
 
-    fn set_status(
-        &self,
-        ConfirmedKeyArgs { id, consent }: &ConfirmedKeyArgs,
-        status: &str,
-    ) -> Result<(), CliError> {
-        let verb = if status == "revoked" { "revoke" } else { "suspend" };
+    fn disable(&self, key: ConfirmedKeyArgs, status: RequestedStatus) -> Result<(), CliError> {
+        let ConfirmedKeyArgs { id, consent } = key;
+        let verb = if status == RequestedStatus::Revoked { "revoke" } else { "suspend" };
         let change = format!("{verb} API key `{id}` on all nodes");
-        let command_line = format!("tollgate keys {verb} {}", sanitize(id));
-        let dry_run = consent.confirm(&change, id, &command_line)? == RunMode::DryRun;
-        self.update(id, &json!({"status": status}), dry_run)
+        let command_line = format!("tollgate keys {verb} {}", sanitize(&id));
+        let dry_run = consent.confirm(&change, &id, &command_line)? == RunMode::DryRun;
+        self.set_status(id, status, dry_run)
     }
 
-    fn update(&self, id: &str, body: &Value, dry_run: bool) -> Result<(), CliError> {
-        self.print_change(&self.reach.patch(&key_target(id, "", dry_run), &body.to_string())?)
+    fn set_status(&self, id: String, to: RequestedStatus, dry_run: bool) -> Result<(), CliError> {
+        let body = UpdateKeyRequest { status: Some(to), ..UpdateKeyRequest::default() };
+        self.print_change(&self.reach.call(&op::ChangeKey { id, dry_run, body })?)
     }
 
-    fn issue(
-        &self,
-        target: &str,
-        mut body: Value,
-        idempotency_key: Option<&str>,
-        verb: &str,
-    ) -> Result<(), CliError> {
-        if let Some(key) = idempotency_key {
-            body["idempotency_key"] = json!(key);
-        }
-        let response = self.reach.post(target, &body.to_string())?;
-        print_warnings(&response.read::<KeyIssued>()?.issued.warnings);
+    fn print_issued(&self, response: &Reply<KeyIssued>, verb: &str) -> Result<(), CliError> {
+        print_warnings(&response.read()?.issued.warnings);
         // Print the key rather than its ID: it cannot be retrieved later.
         let key = |issued: &KeyIssued| issued.key.iter().cloned().collect();
-        self.reach.print(&response, key, |issued, _| render::issued(issued, verb))
+        self.reach.print(response, key, |issued, _| render::issued(issued, verb))
     }
 
-    fn print_change(&self, response: &super::output::JsonOutput) -> Result<(), CliError> {
-        print_warnings(response.read::<KeyChanged>()?.after.iter().flat_map(|key| &key.warnings));
+    fn print_change(&self, response: &Reply<KeyChanged>) -> Result<(), CliError> {
+        print_warnings(response.read()?.after.iter().flat_map(|key| &key.warnings));
         let id = |changed: &KeyChanged| vec![changed.before.id.clone()];
         self.reach.print(response, id, render::changed)
     }
-}
-
-fn key_target(id: &str, suffix: &str, dry_run: bool) -> String {
-    let query = if dry_run { "?dry_run=true" } else { "" };
-    format!("/v1/keys/{}{suffix}{query}", encode(id))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use serde_json::{Value, from_value, json};
 use tempfile::TempDir;
+use tollgate_admin_api::op;
 use tollgate_auth::{AuthRequest, Headers, REPORTS_END_KEY};
 use tollgate_config::{Config, ResponseOptions};
 use tollgate_core::command::{Call, Command, HoldAction, HoldUpdate};
@@ -16,7 +17,6 @@ use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_proto::edge::RedeemRequest;
 use tollgate_registry::Registry;
-use tollgate_registry::access::Actor;
 use tollgate_service::authorize::{AuthzService, REFUNDS_KEY, SharedAuthState, authorization};
 use tollgate_service::decide::testing::FakeLedger;
 use tollgate_service::decide::{Decider, Receipt};
@@ -27,16 +27,14 @@ use tollgate_telemetry::activity::Api;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::reference::{Books, Ending, File, Kind, PROMPT, SEEN};
-use crate::clients::{ClientHandler, ExportQuery, HistoryQuery};
+use crate::clients::ClientHandler;
+use crate::fixture::direct::{handle, with_query};
 use crate::keys::KeyHandler;
-use crate::request::Write;
 
 /// Noon of 1 January 2027.
 const START: Wall = Wall::from_nanos(1_798_804_800 * NANOS_PER_SECOND);
 
 const BOUNDS: ShardBounds = ShardBounds { keys_max: 100, bytes_max: 1 << 20 };
-
-const WRITE: Write<'static> = Write { actor: &Actor::Anonymous, dry_run: false };
 
 /// A fault that the reference must notice.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -132,7 +130,7 @@ impl<'a> Product<'a> {
         let keys = KeyHandler { decider: &product.decider, registry: &product.registry };
         let request = from_value(json!({"client": "acme"})).unwrap();
         product.key =
-            keys.create(WRITE, &Default::default(), request).block_on().unwrap().key.unwrap();
+            handle(keys, op::CreateKey { dry_run: false, body: request }).unwrap().key.unwrap();
         product
     }
 
@@ -184,7 +182,8 @@ impl<'a> Product<'a> {
         let limit = self.file.name("credits");
         let body =
             json!({"limit": limit, "client": "acme", "id": id.to_string(), "amount": amount});
-        self.clients().top_up(WRITE, from_value(body).unwrap()).block_on().ok().map(|it| it.balance)
+        let op = op::ChangeCredits { dry_run: false, body: from_value(body).unwrap() };
+        handle(self.clients(), op).ok().map(|it| it.balance)
     }
 
     pub(super) fn set_tier(&self, is_pro: bool) {
@@ -230,11 +229,11 @@ impl<'a> Product<'a> {
     }
 
     pub(super) fn books(&self) -> Books {
-        let history = self.clients().history(&HistoryQuery::parse("by=tier").unwrap()).block_on();
+        let history = handle(self.clients(), with_query::<op::UsageHistory>("by=tier"));
         let totals = history.unwrap().totals.into_iter().map(|it| {
             ((it.limit, it.date, it.tier.unwrap(), it.quota.unwrap()), [it.used, it.estimated])
         });
-        let page = self.clients().balances(&ExportQuery::parse("").unwrap()).block_on().unwrap();
+        let page = handle(self.clients(), with_query::<op::Balances>("")).unwrap();
         let credits = &page.balances[0];
         Books { totals: totals.collect(), balance: credits.balance, bought: credits.bought }
     }
@@ -256,7 +255,9 @@ impl<'a> Product<'a> {
     }
 
     fn upsert(&self, change: Value) {
-        self.clients().upsert(WRITE, "acme", from_value(change).unwrap()).block_on().unwrap();
+        let body = from_value(change).unwrap();
+        handle(self.clients(), op::UpsertClient { name: "acme".into(), dry_run: false, body })
+            .unwrap();
     }
 
     fn update(&self, ticket: &Ticket, action: HoldAction) {
