@@ -51,7 +51,12 @@ impl TestCa {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         // With the same name as what it issues, that would look as if it had issued itself.
         params.distinguished_name.push(DnType::CommonName, "authority");
-        Ok(Self { issuer: CertifiedIssuer::self_signed(params, KeyPair::generate()?)? })
+        Ok(Self {
+            issuer: CertifiedIssuer::self_signed(
+                params,
+                KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+            )?,
+        })
     }
 
     /// The CA's certificate, in PEM.
@@ -122,7 +127,7 @@ impl TestCa {
     }
 
     fn sign(&self, params: &CertificateParams) -> anyhow::Result<IssuedCert> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let serial = rcgen::SerialNumber::from_slice(&key.public_key_raw()[..16]);
         let mut params = params.clone();
         params.serial_number = Some(serial.clone());
