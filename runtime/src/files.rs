@@ -5,20 +5,18 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use rustix::fs::OFlags;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the soft limit to the hard limit, also for future child processes, and returns the
-/// result.
+/// Raises the soft limit as far as possible, also for future child processes, and returns it.
 pub fn raise() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    let files = if raised.is_ok() { maximum } else { current };
+    let highest = crate::os::open_files_max(maximum);
+    let raised = setrlimit(Resource::Nofile, Rlimit { current: highest, maximum });
+    let files = if raised.is_ok() { highest } else { current };
     // Without a number there is no limit.
     files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX))
 }
-
-/// `O_NONBLOCK` of Linux: should a pipe take the file's place while it is opened, nobody waits.
-const O_NONBLOCK: i32 = 0o4000;
 
 /// Opens the file at `path` if it is a regular one, and never waits for it. A folder opens, too, as
 /// the system lets it.
@@ -32,6 +30,8 @@ pub fn open_regular(path: &Path) -> io::Result<File> {
     if let Some(error) = refused(path.metadata()?) {
         return Err(error);
     }
-    let file = OpenOptions::new().read(true).custom_flags(O_NONBLOCK).open(path)?;
+    // A pipe may have taken the file's place meanwhile.
+    let flags = OFlags::NONBLOCK.bits().cast_signed();
+    let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     refused(file.metadata()?).map_or(Ok(file), Err)
 }

@@ -1,6 +1,6 @@
 //! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, name
 //! resolution, outbound connections, backoff, the open-file limit, one current-thread runtime per
-//! core, cross-core wake-ups, time slicing, drain, and reports to systemd.
+//! core, cross-core wake-ups, time slicing, drain, reports to systemd, and system differences.
 
 pub mod backoff;
 pub mod boxed;
@@ -17,6 +17,7 @@ pub mod files;
 pub mod io_timeout;
 pub mod listen;
 pub mod log_throttle;
+pub mod os;
 mod owner;
 pub mod poll_timer;
 pub mod private_fs;

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6, TcpListener};
 
+use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
 
 /// Connections that the kernel holds before they are accepted.
@@ -53,7 +54,7 @@ fn is_wildcard(address: SocketAddrV6) -> bool {
 /// Whether the error means that IPv6 is compiled out or disabled.
 fn is_missing_ipv6(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::AddrNotAvailable | io::ErrorKind::Unsupported)
-        || error.raw_os_error() == Some(97)
+        || Errno::from_io_error(error) == Some(Errno::AFNOSUPPORT)
 }
 
 #[cfg(test)]

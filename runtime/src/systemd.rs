@@ -4,7 +4,6 @@
 use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::io;
-use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,6 +12,7 @@ use std::time::Duration;
 use sd_notify::NotifyState;
 
 use crate::events::{self, log};
+use crate::os::abstract_address;
 
 /// The status of a process that serves requests with its newest configuration.
 pub const SERVING: &str = "serving requests";
@@ -88,7 +88,7 @@ fn notify(states: &[NotifyState<'_>]) {
 /// `sd_notify::notify` knows no abstract addresses, and blocks without a bound.
 fn send(address: &OsStr, states: &[NotifyState<'_>]) -> io::Result<()> {
     let address = match address.as_bytes().strip_prefix(b"@") {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
+        Some(name) => abstract_address(name)?,
         None => SocketAddr::from_pathname(address)?,
     };
     let message = states.iter().fold(String::new(), |mut message, state| {
@@ -101,12 +101,13 @@ fn send(address: &OsStr, states: &[NotifyState<'_>]) -> io::Result<()> {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 
     fn bind(test: &str) -> (String, UnixDatagram) {
         let name = format!("tollgate-{test}-{}", std::process::id());
-        let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap());
+        let socket = UnixDatagram::bind_addr(&abstract_address(name.as_bytes()).unwrap());
         (format!("@{name}"), socket.unwrap())
     }
 

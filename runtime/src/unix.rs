@@ -7,33 +7,22 @@
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io;
-use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{
     FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
 };
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustix::fs::OFlags;
 use socket2::{Domain, SockAddr, Socket, Type};
 
 /// Connections that the kernel holds before they are accepted.
 const BACKLOG: i32 = 1_024;
 
-/// Linux's `O_NONBLOCK` and the architecture-dependent `O_NOFOLLOW`, so that opening the lock path
-/// neither blocks nor follows a link.
-const LOCK_OPEN_FLAGS: i32 = 0o4000 | O_NOFOLLOW;
-const O_NOFOLLOW: i32 = if cfg!(any(
-    target_arch = "aarch64",
-    target_arch = "arm",
-    target_arch = "powerpc",
-    target_arch = "powerpc64"
-)) {
-    0o100_000
-} else {
-    0o400_000
-};
+/// Opening the lock path neither blocks nor follows a link.
+const LOCK_OPEN_FLAGS: i32 = OFlags::NONBLOCK.union(OFlags::NOFOLLOW).bits().cast_signed();
 
 /// Why a socket could not be bound.
 #[derive(Debug, thiserror::Error)]
@@ -100,9 +89,9 @@ impl UnixSocket {
     /// Binds the abstract socket of this name, which has neither a file nor permissions.
     ///
     /// # Errors
-    /// If the name is taken or too long.
+    /// If the name is taken or too long, or the system has no such sockets.
     pub fn bind_abstract(name: &Path) -> io::Result<Self> {
-        let address = SocketAddr::from_abstract_name(name.as_os_str().as_bytes())?;
+        let address = crate::os::abstract_address(name.as_os_str().as_bytes())?;
         let listener = UnixListener::bind_addr(&address)?;
         listener.set_nonblocking(true)?;
         let mut display = OsString::from("@");
@@ -315,7 +304,8 @@ mod tests {
         fs::remove_file(&lock).unwrap();
         assert!(std::process::Command::new("mkfifo").arg(&lock).status().unwrap().success());
         assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::InvalidLock(_))));
-        let _reader = OpenOptions::new().read(true).custom_flags(0o4000).open(&lock).unwrap();
+        let _reader =
+            OpenOptions::new().read(true).custom_flags(LOCK_OPEN_FLAGS).open(&lock).unwrap();
         assert!(matches!(UnixSocket::bind(&path, 0o600), Err(UnixError::InvalidLock(_))));
     }
 

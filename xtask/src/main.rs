@@ -21,6 +21,7 @@ mod install;
 mod interop;
 mod lint;
 mod llm;
+mod macos;
 mod notices;
 mod process;
 mod programs;
@@ -97,6 +98,7 @@ fn dispatch(verb: &str, rest: &[String]) -> Result<ExitCode> {
         "test" => test::run(&workspace, rest)?,
         "interop" => interop::run(&workspace, rest)?,
         "released" => released::run(&workspace)?,
+        "macos" => macos::run(&workspace)?,
         "collector" => collector::run(&workspace)?,
         "llm" if rest.is_empty() => llm::run(&workspace)?,
         "llm" if rest == ["--record"] => llm::record(&workspace)?,

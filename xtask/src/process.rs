@@ -17,6 +17,15 @@ const BUFFER_BYTES: usize = 16 << 10;
 
 const INCREMENTAL: &str = "CARGO_PROFILE_DEV_INCREMENTAL";
 
+/// Cargo's options for the quickest single build.
+pub(crate) const UNOPTIMIZED: [&str; 5] = [
+    "--config=profile.dev.opt-level=0",
+    "--config=profile.dev.package.'*'.opt-level=0",
+    "--config=profile.dev.debug=false",
+    "--config=profile.dev.debug-assertions=false",
+    "--config=profile.dev.incremental=false",
+];
+
 /// The cargo that runs us, so that nested calls use the same toolchain.
 pub(crate) fn cargo() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

@@ -241,12 +241,6 @@ fn checksum(version: u16, body: &[u8]) -> u32 {
     checksum.finalize()
 }
 
-/// The kernel's boot id, if available. The page cache does not outlive it.
-pub fn boot_id() -> Option<String> {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(id.trim().to_owned()).filter(|id| !id.is_empty())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

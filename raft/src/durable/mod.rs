@@ -50,7 +50,7 @@ use self::dir::{Dir, DiskDir, TEMP_SUFFIX};
 pub use self::dir::{DirLock, create_dir_synced, write_atomic};
 pub use self::end::{LogEnd, LogPosition};
 pub use self::file_watch::FileWatch;
-pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, boot_id, member_dirs};
+pub use self::identity::{FEATURE_LEVEL, IdentityError, NodeIdentity, member_dirs};
 use self::listing::Listing;
 pub use self::log::DurableLog;
 pub use self::maintenance::{Maintenance, SYNC_INTERVAL, SnapshotThresholds};

@@ -71,7 +71,7 @@ pub struct NodeParts {
     pub seed: Option<u64>,
     /// Runs the writing of snapshots.
     pub executor: BlockingExecutor,
-    /// The kernel boot id, if known: see [`boot_id`](crate::durable::boot_id).
+    /// The kernel boot id, if known: see [`boot_id`](tollgate_runtime::os::boot_id).
     pub boot: Option<String>,
     /// Creates each group's apply watcher.
     pub watcher: Arc<dyn Fn(GroupId) -> Arc<dyn ApplyWatcher> + Send + Sync>,

@@ -34,10 +34,7 @@ static LOW_PRIORITY: LazyLock<Option<Runtime>> = LazyLock::new(|| {
 
 /// Lowers the priority of this thread for good.
 pub fn lower_priority() {
-    // Other systems would lower the whole process.
-    if cfg!(target_os = "linux")
-        && let Err(error) = rustix::process::nice(NICENESS)
-    {
+    if let Err(error) = tollgate_runtime::os::lower_thread_priority(NICENESS) {
         log!(
             events::SNAPSHOT_PRIORITY_UNCHANGED,
             %error,
@@ -83,10 +80,10 @@ impl FrameExecutor {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 
-    #[cfg(target_os = "linux")]
     #[tokio::test(start_paused = true)]
     async fn only_the_middle_of_a_long_transfer_has_low_priority() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();

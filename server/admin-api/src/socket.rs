@@ -115,8 +115,11 @@ impl AdminSocket {
             return Err(refusal);
         }
         let name = || PathBuf::from(format!("@{}", path.display()));
-        let socket = UnixSocket::bind_abstract(path).map_err(|source| io_error(name(), source))?;
-        Ok(Self { socket, user })
+        match UnixSocket::bind_abstract(path) {
+            Ok(socket) => Ok(Self { socket, user }),
+            Err(source) if source.kind() == io::ErrorKind::Unsupported => Err(refusal),
+            Err(source) => Err(io_error(name(), source)),
+        }
     }
 
     /// The socket's path; an abstract one is shown with `@` before its name.
@@ -195,8 +198,7 @@ fn allows_abstract(value: Option<&OsStr>) -> bool {
 /// Whether no other user appears as `user` to this process. File permissions do not have this
 /// ambiguity.
 fn is_unambiguous(user: u32) -> bool {
-    user != OVERFLOW_UID
-        || fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| maps_all_uids(&map))
+    user != OVERFLOW_UID || maps_all_uids(&tollgate_runtime::os::process_file("uid_map"))
 }
 
 /// Whether a user namespace knows every user there is: the third column counts them.
@@ -286,6 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg(target_os = "linux")]
     async fn abstract_socket_checks_both_peers() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("none").join("admin.sock");

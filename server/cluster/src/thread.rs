@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 use tollgate_core::time::Clock;
-use tollgate_raft::durable::{Durability, boot_id};
+use tollgate_raft::durable::Durability;
 use tollgate_raft::gateway::group_handle::watcher_factory;
 use tollgate_raft::gateway::{self, DenialCache, Gateway};
 use tollgate_raft::group::GroupId;
@@ -22,6 +22,7 @@ use tollgate_raft::snapshot::BlockingExecutor;
 use tollgate_registry::Registry;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
+use tollgate_runtime::os::boot_id;
 use tollgate_runtime::systemd;
 
 use super::diagnostics::{JoinProgress, WaitLog, problems};

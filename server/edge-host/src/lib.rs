@@ -96,7 +96,8 @@ impl EdgeServer {
     ) -> anyhow::Result<Self> {
         let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
-        let (clock, name) = (Arc::clone(decider.clock()), host_name());
+        let clock = Arc::clone(decider.clock());
+        let name: Arc<str> = tollgate_runtime::os::host_name().into();
         let holds = HolderThread::start(decider, decided_by.clone())?;
         let verdicts = VerdictBuilder {
             holder: Arc::clone(&holds.holder),
@@ -162,11 +163,6 @@ impl EdgeServer {
         self.holds.shutdown();
         self.log.into_iter().for_each(AccessLog::shutdown);
     }
-}
-
-/// This host's name; empty if the system has no file for it.
-pub fn host_name() -> Arc<str> {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim_end().into()
 }
 
 /// The state that the connections to one address share.

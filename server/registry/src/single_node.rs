@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tollgate_core::command::GroupBounds;
 use tollgate_core::time::Clock;
 use tollgate_raft::backup::SINGLE_NODE_NAME as NAME;
-use tollgate_raft::durable::{Durability, boot_id};
+use tollgate_raft::durable::Durability;
 use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
 use tollgate_raft::meta::META_GROUP;
 use tollgate_raft::network::{Accepted, BoxIo, ClusterSecret, Dial, Target};
@@ -24,6 +24,7 @@ use tollgate_raft::node::{
     Cluster, DataOptions, NodeOptions, NodeParts, Phase, Recovery, Settings, Timers, system_random,
 };
 use tollgate_raft::snapshot::BlockingExecutor;
+use tollgate_runtime::os::boot_id;
 
 use super::Registry;
 use crate::events::{self, log};

@@ -8,7 +8,6 @@
 mod content_hash;
 pub mod events;
 mod fingerprint;
-mod inotify;
 mod load;
 mod reloader;
 mod restart_required;

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,9 +16,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tollgate_config::ratelimit;
 use tollgate_core::time::{Clock, Monotonic};
+use tollgate_runtime::os::FileWatcher;
 
 use crate::events::{self, log};
-use crate::inotify::Inotify;
 
 /// Most directories watched; files in further ones are only polled.
 const DIRS_MAX: usize = 1_000;
@@ -60,7 +61,7 @@ impl ChangeSignal {
 pub(super) struct ConfigWatcher {
     changes: Arc<ChangeSignal>,
     clock: Arc<dyn Clock>,
-    watcher: Option<Inotify>,
+    watcher: Option<FileWatcher>,
     scope: Scope,
     /// The last failure that was logged.
     failure: Option<String>,
@@ -99,7 +100,7 @@ impl ConfigWatcher {
             Some(watcher) => watcher,
             none => {
                 let (changes, clock) = (Arc::clone(&self.changes), Arc::clone(&self.clock));
-                let started = Inotify::start(move |it| changes.notify(clock.monotonic(), it));
+                let started = FileWatcher::start(move |it| changes.notify(clock.monotonic(), it));
                 none.insert(started.map_err(|error| error.to_string())?)
             }
         };
@@ -215,16 +216,8 @@ fn resolved(path: &Path) -> Option<PathBuf> {
     })
 }
 
-#[cfg(unix)]
 fn inode_id(dir: &Path) -> InodeId {
-    use std::os::unix::fs::MetadataExt as _;
-
     fs::metadata(dir).ok().map(|metadata| (metadata.dev(), metadata.ino()))
-}
-
-#[cfg(not(unix))]
-fn inode_id(_folder: &Path) -> InodeId {
-    None
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
@@ -126,7 +127,11 @@ impl InheritedSockets {
     }
 
     fn receive(stream: UnixStream, requested: &[SocketAddr]) -> anyhow::Result<Self> {
-        stream.set_read_timeout(Some(PEER_TIMEOUT))?;
+        match stream.set_read_timeout(Some(PEER_TIMEOUT)) {
+            // macOS refuses options once the peer has closed, and then no read waits.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+            result => result?,
+        }
         let ([first, admin], others) =
             receive(&stream).with_context(|| path().display().to_string())?;
         let edge: Vec<_> = std::iter::once(first).chain(others).collect();
@@ -289,7 +294,7 @@ fn send_part(
     if !control.push(SendAncillaryMessage::ScmRights(&sockets)) {
         return Err(io::Error::other("too many listening sockets to pass to the new edge"));
     }
-    let sent = sendmsg(stream, &[IoSlice::new(bytes)], &mut control, SendFlags::NOSIGNAL)?;
+    let sent = sendmsg(stream, &[IoSlice::new(bytes)], &mut control, SendFlags::empty())?;
     // So few bytes go as a whole into an empty queue.
     if sent == bytes.len() { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
 }
@@ -318,12 +323,15 @@ fn receive_part(stream: &UnixStream, bytes: &mut [u8]) -> io::Result<(usize, Vec
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(OTHERS_MAX))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let mut parts = [IoSliceMut::new(bytes)];
-    let received = recvmsg(stream, &mut parts, &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    let received = recvmsg(stream, &mut parts, &mut control, RecvFlags::empty())?;
     let mut sockets = Vec::<OwnedFd>::new();
     for message in control.drain() {
         if let RecvAncillaryMessage::ScmRights(rights) = message {
             sockets.extend(rights);
         }
+    }
+    for socket in &sockets {
+        fcntl_setfd(socket, FdFlags::CLOEXEC)?;
     }
     Ok((received.bytes, sockets.into_iter().map(TcpListener::from).collect()))
 }

@@ -278,7 +278,7 @@ fn local_config(file: &Config, member: Option<&str>, role: Role) -> Config {
 /// The process's member name, or else the host name.
 fn node_name(config: &Config, member: Option<&str>) -> String {
     let own = config.cluster.as_ref().and_then(|cluster| cluster.local_member(member).ok());
-    own.map_or_else(|| tollgate_edge_host::host_name().to_string(), |(name, _)| name.to_owned())
+    own.map_or_else(tollgate_runtime::os::host_name, |(name, _)| name.to_owned())
 }
 
 /// The secret of the cluster or of the stored counters, or else a random one.

@@ -58,7 +58,7 @@ impl RolloutRole {
                 Box::pin(controller.run())
             }
             Self::Edge(secret, token) => {
-                let name = tollgate_edge_host::host_name();
+                let name = tollgate_runtime::os::host_name().into();
                 let mut client = ControlClient::new(decider, name, secret, token);
                 client.load().await;
                 Box::pin(client.run())

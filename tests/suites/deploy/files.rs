@@ -229,7 +229,7 @@ fn units_match_binary_and_shutdown_time() -> anyhow::Result<()> {
         let end: u64 = value("TimeoutStopSec")?.trim_end_matches('s').parse()?;
         ensure!(end > SHUTDOWN_SECONDS, "killed after {end} s");
         ensure!(value("StartLimitIntervalSec")? == "0", "given up for good after some failures");
-        ensure!(value("ProcSubset").is_err(), "the boot id is hidden: see `boot_id` of raft");
+        ensure!(value("ProcSubset").is_err(), "the boot id is hidden: see `os::boot_id`");
     }
     Ok(())
 }

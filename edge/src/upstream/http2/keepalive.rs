@@ -43,7 +43,6 @@ pub(super) struct ResponseWait<'a> {
 
 /// Has the kernel close the connection if the peer's host acknowledges neither data nor TCP
 /// keepalive probes for 50 s. No server counts those probes.
-#[cfg(target_os = "linux")]
 pub(super) fn set_user_timeout(transport: &super::Transport) -> std::io::Result<()> {
     let tcp = match transport {
         super::Transport::Left(tcp) => tcp,
@@ -52,7 +51,7 @@ pub(super) fn set_user_timeout(transport: &super::Transport) -> std::io::Result<
         #[cfg(test)]
         super::Transport::Right(_) => return Ok(()),
     };
-    socket2::SockRef::from(tcp).set_tcp_user_timeout(Some(Duration::from_secs(50)))
+    tollgate_runtime::os::set_tcp_user_timeout(tcp, Duration::from_secs(50))
 }
 
 impl Keepalive {

@@ -285,7 +285,6 @@ fn classify_error(error: &StreamError) -> UpstreamError {
 
 /// Performs the HTTP/2 handshake and starts the connection's task.
 async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<PeerState>)> {
-    #[cfg(target_os = "linux")]
     keepalive::set_user_timeout(&transport)?;
     let bodies = Rc::default();
     let stream = TimeoutStream::new(transport, REQUEST_TIMEOUTS);

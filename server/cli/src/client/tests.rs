@@ -2,8 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
@@ -182,10 +181,11 @@ fn absent_node_suggests_starting_one() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn abstract_socket_is_the_fallback() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("admin.sock");
-    let name = SocketAddr::from_abstract_name(path.as_os_str().as_encoded_bytes()).unwrap();
+    let name = tollgate_runtime::os::abstract_address(path.as_os_str().as_encoded_bytes()).unwrap();
     let listener = UnixListener::bind_addr(&name).unwrap();
     let server = thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();

@@ -1,7 +1,6 @@
 //! Memory and CPU time of the process, under the names that Prometheus clients give them.
 
-use std::fs;
-use std::io::Read as _;
+use tollgate_runtime::os::process_file;
 
 use super::exposition::Page;
 use crate::declare_metrics;
@@ -15,41 +14,25 @@ declare_metrics! {
     VIRTUAL: Gauge = "process_virtual_memory_bytes";
 }
 
-/// Where Linux reports CPU time, in hundredths of a second.
-const STAT: &str = "/proc/self/stat";
-
-/// Where Linux reports memory, in kibibytes.
-const STATUS: &str = "/proc/self/status";
-
-/// Bytes that are read of a file; each has less than two thousand.
-const FILE_BYTES_MAX: u64 = 16 * 1_024;
-
 /// The metrics in Prometheus text format, as far as the system provides them.
 pub(crate) fn process() -> String {
     let mut page = Page::default();
-    let status = read(STATUS);
+    let status = process_file("status");
     for (name, field) in [(RESIDENT, "VmRSS:"), (VIRTUAL, "VmSize:")] {
         if let Some(bytes) = bytes(&status, field) {
             page.family(name);
             page.sample(name, &[], bytes);
         }
     }
-    if let Some(seconds) = cpu_seconds(&read(STAT)) {
+    if let Some(seconds) = cpu_seconds(&process_file("stat")) {
         page.family(CPU);
         page.sample(CPU, &[], seconds);
     }
     page.into_text()
 }
 
-/// The file's text; empty if it cannot be read.
-fn read(path: &str) -> String {
-    let mut text = String::new();
-    let _ =
-        fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text));
-    text
-}
-
-/// The 14th and 15th fields (proc_pid_stat(5)). The second, in parentheses, may hold anything.
+/// The 14th and 15th fields (proc_pid_stat(5)), in hundredths of a second. The second field, in
+/// parentheses, may hold anything.
 fn cpu_seconds(stat: &str) -> Option<f64> {
     let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).map(str::parse::<u64>);
     Some(ticks.next()?.ok()?.checked_add(ticks.next()?.ok()?)? as f64 / 100.0)

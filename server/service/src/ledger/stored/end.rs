@@ -10,7 +10,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::{Buf as _, BufMut as _};
-use tollgate_raft::durable::{LogPosition, boot_id, write_atomic};
+use tollgate_raft::durable::{LogPosition, write_atomic};
+use tollgate_runtime::os::boot_id;
 
 use super::frames::Extent;
 

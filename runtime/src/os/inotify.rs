@@ -15,6 +15,8 @@ use parking_lot::Mutex;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
+use super::Filter;
+
 const DIR_EVENTS: WatchFlags = WatchFlags::CREATE
     .union(WatchFlags::DELETE)
     .union(WatchFlags::MOVE)
@@ -28,11 +30,8 @@ const FILE_EVENTS: WatchFlags = WatchFlags::MODIFY.union(WatchFlags::CLOSE_WRITE
 /// Bytes of events that are read at once. The longest event has 272.
 const BUFFER_BYTES: usize = 4_096;
 
-/// Selects the entries that matter, by their absolute paths.
-type Filter = Box<dyn Fn(&Path) -> bool + Send>;
-
 /// An inotify instance, and the thread that reads it until this is dropped.
-pub(super) struct Inotify(Arc<Mutex<Watches>>);
+pub struct Inotify(Arc<Mutex<Watches>>);
 
 struct Watches {
     fd: Arc<OwnedFd>,
@@ -46,7 +45,7 @@ struct Watches {
 impl Inotify {
     /// Starts without watches. `on_change` runs on the reading thread, and learns whether a writer
     /// still has a file open.
-    pub(super) fn start(on_change: impl Fn(bool) + Send + 'static) -> io::Result<Self> {
+    pub fn start(on_change: impl Fn(bool) + Send + 'static) -> io::Result<Self> {
         let fd = Arc::new(inotify::init(CreateFlags::CLOEXEC)?);
         let watches = Arc::new(Mutex::new(Watches::new(Arc::clone(&fd))));
         let shared = Arc::downgrade(&watches);
@@ -59,12 +58,7 @@ impl Inotify {
     ///
     /// # Errors
     /// A path that cannot be watched, and the reason. The other paths are watched.
-    pub(super) fn watch(
-        &self,
-        dirs: &[&Path],
-        files: &[PathBuf],
-        filter: Filter,
-    ) -> Result<(), String> {
+    pub fn watch(&self, dirs: &[&Path], files: &[PathBuf], filter: Filter) -> Result<(), String> {
         self.0.lock().replace(dirs, files, filter)
     }
 }
@@ -186,6 +180,7 @@ mod tests {
 
     #[test]
     fn reads_and_other_writes_wake_nothing() {
+        let _forks = crate::exclude_forks();
         let dir = tempfile::tempdir().unwrap();
         let [config, log] = ["a.yaml", "access.log"].map(|name| dir.path().join(name));
         fs::write(&config, "").unwrap();
@@ -200,6 +195,7 @@ mod tests {
 
     #[test]
     fn written_file_is_unclosed_until_its_writer_ends() {
+        let _forks = crate::exclude_forks();
         let dir = tempfile::tempdir().unwrap();
         let mut writer = fs::File::create_new(dir.path().join("a.yaml")).unwrap();
         let mut watches = watch(dir.path());
@@ -211,6 +207,7 @@ mod tests {
 
     #[test]
     fn replacing_file_is_watched_at_once() {
+        let _forks = crate::exclude_forks();
         let dir = tempfile::tempdir().unwrap();
         let [config, draft] = ["a.yaml", "draft"].map(|name| dir.path().join(name));
         let mut watches = watch(dir.path());
