@@ -38,7 +38,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: tollgate-agent
-          image: tollgate:0.1.0
+          image: tollgate:0.1.4
           # Makes the agent a sidecar: it is ready before your service starts, and returns its
           # leases after your service stops.
           restartPolicy: Always

@@ -2,7 +2,7 @@
 name: tollgate
 
 x-node: &node
-  image: tollgate:0.1.0
+  image: tollgate:0.1.4
   command: [serve, --config, /etc/tollgate/cluster.yaml]
   volumes: ["./cluster.yaml:/etc/tollgate/cluster.yaml:ro"]
   secrets: [cluster.secret]

@@ -1,14 +1,14 @@
 # The Tollgate image: the binary and its shared libraries, without a shell. Build it from the root of
 # the repository, with Docker 20.10 or later:
 #
-#   docker build -t tollgate:0.1.0 -f deploy/docker/Dockerfile .
-#   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 8000:8000 -p 8080:8080 -p 127.0.0.1:6070:6070 tollgate:0.1.0
+#   docker build -t tollgate -f deploy/docker/Dockerfile .
+#   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 8000:8000 -p 8080:8080 -p 127.0.0.1:6070:6070 tollgate
 #
 # The container's arguments are passed to `tollgate`. Without arguments, it runs the demo.
 #
 # With Podman, build with `--format docker` to keep the health check, and run without `--tmpfs`.
 #
-# After `cargo xtask dist`, `docker build -t tollgate:0.1.0 target/dist/image` skips the build stage.
+# After `cargo xtask dist`, `docker build -t tollgate target/dist/image` skips the build stage.
 # So does `--build-context build=target/dist` with this file, where the engine has that option.
 #
 # Use no syntax that needs BuildKit, such as `RUN --mount`: Docker 20.10's default builder rejects it.
@@ -23,6 +23,8 @@ RUN rustup component add llvm-tools || true
 COPY . .
 # `--build-arg DIST_OPTIONS=--fast` builds a slower binary in a third of the time.
 ARG DIST_OPTIONS
+# In a linked worktree or with reftable, add `--build-arg TOLLGATE_COMMIT=$(git rev-parse HEAD)`.
+ARG TOLLGATE_COMMIT
 # Without `target`, the cached layer is gigabytes smaller.
 RUN cargo --locked xtask dist $DIST_OPTIONS --only image --out /dist && mv /dist/image /image && rm -rf target
 

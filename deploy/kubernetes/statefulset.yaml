@@ -54,7 +54,7 @@ spec:
               app.kubernetes.io/name: tollgate
       containers:
         - name: tollgate
-          image: "tollgate:0.1.0"
+          image: "tollgate:0.1.4"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -9,7 +9,8 @@ use tollgate_cli::{Cli, print_error, run};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    match run(Cli::from_process(), tollgate_server::launch, tollgate_server::inspect_host) {
+    let commit = option_env!("TOLLGATE_BUILT_COMMIT");
+    match run(Cli::from_process(), tollgate_server::launch, tollgate_server::inspect_host, commit) {
         Ok(exit) => exit.into(),
         Err(failure) => {
             print_error(&failure);

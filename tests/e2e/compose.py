@@ -224,7 +224,7 @@ class Suite:
         """Runs the command in the Dockerfile's comment, and opens the link that it prints."""
         dockerfile = (ROOT / "deploy/docker/Dockerfile").read_text()
         command = re.findall(r"^# +docker run (.*)", dockerfile, re.MULTILINE)[0]
-        arguments = shlex.split(IMAGE.sub(self.image, command))
+        arguments = [*shlex.split(command)[:-1], self.image]
         try:
             run(["docker", "run", "--detach", "--name", self.name, *arguments])
             link = re.compile(r"http://localhost:(\d+)/dashboard/#link=(\w+)")

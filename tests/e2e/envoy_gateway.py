@@ -306,7 +306,7 @@ def main() -> None:
     parser.add_argument(
         "--registry",
         default="docker.io/library",
-        help="registry of tollgate:0.1.0 (default: %(default)s, as for an image loaded into kind)",
+        help="registry of the image (default: %(default)s, as for one loaded into kind)",
     )
     parser.add_argument(
         "--gateway-chart", type=os.path.abspath, metavar="PATH", help="local Envoy Gateway chart"

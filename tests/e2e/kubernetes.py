@@ -23,6 +23,7 @@ from disruptions import HERE, PYTHON_IMAGE, Disruptions
 from release import WAIT_SECONDS, Release, image_values, namespace, restricted_pod
 from support import (
     ROOT,
+    VERSION,
     attempt,
     console_blocks,
     exit_with,
@@ -34,7 +35,7 @@ from support import (
 )
 from upgrades import Upgrades
 
-DEFAULT_IMAGE = "tollgate:0.1.0"
+DEFAULT_IMAGE = f"tollgate:{VERSION}"
 
 # Prints the status of one request. The arguments are a URL, a CA's file, a credential and a body.
 REQUEST = """

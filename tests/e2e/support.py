@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 ROOT = Path(__file__).resolve().parents[2]
+VERSION = re.findall(r'(?m)^version = "(.*?)"', (ROOT / "Cargo.toml").read_text())[0]
 POLL_SECONDS = 0.25
 
 T = TypeVar("T")

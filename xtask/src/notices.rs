@@ -17,7 +17,7 @@ use crate::workspace::Workspace;
 
 const HEADER: &str = "\
 Tollgate is licensed under the Apache License, Version 2.0, as is anything below that has no licence
-text of its apache. The binary contains the following third-party crates and the Rust standard library
+text of its own. The binary contains the following third-party crates and the Rust standard library
 (MIT OR Apache-2.0, https://github.com/rust-lang/rust). Their licences follow; a text that several
 crates share appears once.
 ";

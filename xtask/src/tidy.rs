@@ -17,6 +17,7 @@ pub(crate) mod pins;
 mod prose;
 mod sleeps;
 mod tree;
+mod versions;
 
 use anyhow::{Result, bail};
 
@@ -63,6 +64,7 @@ fn check_sources(workspace: &Workspace) -> Result<Vec<Finding>> {
     findings.extend(metric_names::check(&tree));
     findings.extend(parameters::check(&tree));
     findings.extend(pins::check(&tree));
+    findings.extend(versions::check(&tree, env!("CARGO_PKG_VERSION")));
     findings.extend(notices::check(workspace));
     findings.extend(installable::check(&tree, &paths, &reachable));
     Ok(findings)

@@ -187,7 +187,7 @@ enum Command {
     Completion(completion::CompletionArgs),
     /// Print a man page, or write all man pages to a directory
     Man(man::ManArgs),
-    /// Print the version, CPU architecture and operating system
+    /// Print the version, platform, commit and highest feature level
     Version(version::VersionArgs),
 }
 
@@ -233,7 +233,7 @@ pub fn print_error(failure: &CliError) {
     output::print_err(&failure.render_for(&invocation));
 }
 
-/// Runs the command.
+/// Runs the command. `commit` is the one that the binary was built from.
 ///
 /// # Errors
 /// An error for the user.
@@ -241,6 +241,7 @@ pub fn run(
     cli: Cli,
     launch: fn(Launch) -> CliResult,
     inspect_host: tollgate_config::InspectHost,
+    commit: Option<&str>,
 ) -> Result<Exit, CliError> {
     match cli.command {
         None => launch(Launch::Demo(cli.addresses)),
@@ -288,7 +289,7 @@ pub fn run(
         Some(Command::CreateSecret(secret)) => secret.run(),
         Some(Command::Completion(completion)) => completion.run(),
         Some(Command::Man(man)) => man.run(),
-        Some(Command::Version(version)) => version.run(),
+        Some(Command::Version(version)) => version.run(commit),
     }
 }
 

@@ -30,15 +30,21 @@ pub(super) struct Version {
     pub(super) architecture: String,
     /// The operating system.
     pub(super) system: String,
+    /// The source's commit, if the build knew it.
+    pub(super) commit: Option<String>,
+    /// The highest feature level that this build supports.
+    pub(super) feature_level: u32,
 }
 
 impl VersionArgs {
-    pub(super) fn run(&self) -> CliResult {
+    pub(super) fn run(&self, commit: Option<&str>) -> CliResult {
         let version = Version {
             name: "tollgate".to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             architecture: std::env::consts::ARCH.to_owned(),
             system: std::env::consts::OS.to_owned(),
+            commit: commit.map(str::to_owned),
+            feature_level: tollgate_raft::meta::LEVEL_MAX,
         };
         let names = |version: &Version| vec![version.version.clone()];
         self.output.print(&JsonOutput::from_value(&version)?, names, text)?;
@@ -47,6 +53,10 @@ impl VersionArgs {
 }
 
 fn text(version: &Version, _: &Style) -> String {
-    let Version { name, version, architecture, system } = version;
-    sanitize(&format!("{name} {version} ({architecture}, {system})"))
+    let Version { name, version, architecture, system, commit, feature_level } = version;
+    let commit = commit.as_deref().unwrap_or("unknown");
+    sanitize(&format!(
+        "{name} {version} ({architecture}, {system}) commit {commit:.12}, feature level \
+         {feature_level}"
+    ))
 }

@@ -82,6 +82,22 @@ async fn piped_output_is_plain_by_default() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn version_names_commit_and_feature_level() -> anyhow::Result<()> {
+    let print = |args: &[&str]| -> anyhow::Result<String> {
+        Ok(String::from_utf8(binary::command()?.args(args).output()?.stdout)?)
+    };
+    let short = concat!("tollgate ", env!("CARGO_PKG_VERSION"));
+    ensure!(print(&["--version"])?.trim_end() == short);
+    let build: serde_json::Value = serde_json::from_str(&print(&["version", "-o", "json"])?)?;
+    let commit = build.get("commit").context("no commit")?.as_str().unwrap_or("unknown");
+    let level = build["feature_level"].as_u64().context("no feature level")?;
+    let text = print(&["version"])?;
+    ensure!(text.starts_with(&format!("{short} (")) && text.lines().count() == 1, "{text}");
+    ensure!(text.contains(&format!("commit {commit:.12}, feature level {level}")), "{text}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn all_output_formats_agree() -> anyhow::Result<()> {
     let node = Node::start().await?;

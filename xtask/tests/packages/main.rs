@@ -2,6 +2,7 @@
 //!
 //! They use the binary in `TOLLGATE_BIN`, or a stub, and never build the server.
 
+mod commit;
 mod installation;
 mod root;
 #[path = "../../src/install/smoke.rs"]

@@ -49,7 +49,7 @@ fn stub_repository(main: &str) -> Result<TempDir> {
 }
 
 /// A command that does not touch the user's cargo cache, target directory or git state.
-fn command_in(dir: &Path, program: &str) -> Command {
+pub(crate) fn command_in(dir: &Path, program: &str) -> Command {
     let mut command = Command::new(program);
     command.current_dir(dir).env("CARGO_TARGET_DIR", dir.join("target"));
     command.env("CARGO_HOME", dir.join("target/cargo")).env("GIT_CONFIG_GLOBAL", "/dev/null");
