@@ -12,7 +12,7 @@ Every day
                      with a release's features). Ends with a table of minutes and the list of skips.
   lint               checks the JavaScript of the dashboard and its tests with ESLint, and the
                      dashboard's types with tsc; all Python with Ruff, and tests/e2e with mypy;
-                     the Helm chart. Needs node, npm, and helm or micromamba.
+                     the Helm chart; the workflows with actionlint. Needs node, npm and micromamba.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
   codegen            writes proto/src/generated from proto/tollgate (needs no protoc), docs/reference

@@ -1,5 +1,5 @@
-//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, all Python and
-//! the Helm chart.
+//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, all Python, the Helm
+//! chart and GitHub's workflows.
 //!
 //! The dashboard has no build step, so nothing else reads its code before a browser does. Each
 //! folder holds its own configuration. Formatting is not checked.
@@ -16,6 +16,7 @@ const DASHBOARD: &str = "server/admin/dashboard";
 const TESTS_LINT: [&str; 5] = ["--config", "browser/eslint.config.cjs", "--max-warnings", "0", "."];
 const TYPED_PYTHON: &str = "tests/e2e";
 
+const ACTIONLINT: &str = "actionlint=1.7.12";
 const ESLINT: &str = "eslint/bin/eslint.js";
 const TSC: &str = "typescript/bin/tsc";
 const MYPY: &str = "mypy==2.5.0";
@@ -31,6 +32,24 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
 
 /// Runs the checks, or returns why this machine cannot.
 pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
+    let skips: Vec<_> = workflows(workspace)?.into_iter().chain(scripts(workspace)?).collect();
+    Ok((!skips.is_empty()).then(|| skips.join("; ")))
+}
+
+fn workflows(workspace: &Workspace) -> Result<Option<String>> {
+    let actionlint = match test_tools::conda(workspace, "actionlint", ACTIONLINT) {
+        Ok(actionlint) => actionlint,
+        Err(_) if process::output(Command::new("actionlint").arg("-version")).is_ok() => {
+            "actionlint".into()
+        }
+        Err(error) => return Ok(Some(format!("{error:#}"))),
+    };
+    // The result must not depend on whether the machine has ShellCheck.
+    process::run(Command::new(actionlint).arg("-shellcheck=").current_dir(&workspace.root))?;
+    Ok(None)
+}
+
+fn scripts(workspace: &Workspace) -> Result<Option<String>> {
     let ruff = match setup::wheel(workspace, RUFF, "bin/ruff") {
         Ok(ruff) => ruff,
         Err(error) => return Ok(Some(format!("Ruff cannot be installed: {error:#}"))),

@@ -126,7 +126,7 @@ pub(crate) fn helm(workspace: &Workspace) -> Result<PathBuf> {
 }
 
 /// The program `name` of a package from conda-forge.
-fn conda(workspace: &Workspace, name: &str, package: &str) -> Result<PathBuf> {
+pub(crate) fn conda(workspace: &Workspace, name: &str, package: &str) -> Result<PathBuf> {
     // Two stages of CI need Helm at the same time.
     static INSTALLING: Mutex<()> = Mutex::new(());
     let (_guard, dir) = (INSTALLING.lock(), workspace.target.join("tools").join(name));
