@@ -32,6 +32,11 @@ const TAIL_LINES_MAX: usize = 10;
 /// Enough for a start under callgrind on a busy machine.
 pub(crate) const START_TIME_MAX: Duration = Duration::from_secs(60);
 
+/// Enough for an instrumented server to drain and save its profile.
+const STOP_TIME_MAX: Duration = Duration::from_secs(60);
+
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// Names the file in which an instrumented binary saves its profile, if it exits normally.
 const PROFILE_VARIABLE: &str = "LLVM_PROFILE_FILE";
 
@@ -85,12 +90,28 @@ impl ServerProcess {
 #[derive(Debug)]
 struct KilledOnDrop(Child);
 
+impl KilledOnDrop {
+    /// Sends SIGINT, and returns whether the process has ended within `time_max`.
+    fn interrupt(&mut self, time_max: Duration) -> bool {
+        let _ = kill_process(Pid::from_child(&self.0), Signal::INT);
+        let stopwatch = Stopwatch::start();
+        while let Ok(None) = self.0.try_wait() {
+            if stopwatch.elapsed() >= time_max {
+                return false;
+            }
+            thread::sleep(STOP_POLL_INTERVAL);
+        }
+        true
+    }
+}
+
 impl Drop for KilledOnDrop {
     fn drop(&mut self) {
+        if env::var_os(PROFILE_VARIABLE).is_some() && !self.interrupt(STOP_TIME_MAX) {
+            eprintln!("warning: a server still runs {STOP_TIME_MAX:?} after SIGINT; killing it");
+        }
         // A child that has already ended cannot be killed, and that is as good.
-        let signal =
-            if env::var_os(PROFILE_VARIABLE).is_some() { Signal::INT } else { Signal::KILL };
-        let _ = kill_process(Pid::from_child(&self.0), signal);
+        let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
@@ -160,6 +181,12 @@ mod tests {
         assert!(process.exists());
         drop(server);
         assert!(!process.exists());
+    }
+
+    #[test]
+    fn wait_after_ignored_interrupt_is_bounded() {
+        let script = "trap '' INT; echo listening 127.0.0.1:7; exec tail -f /dev/null";
+        assert!(!start(script, TIME_MAX).unwrap().child.interrupt(Duration::ZERO));
     }
 
     #[test]

@@ -41,12 +41,15 @@ pub(crate) async fn run(
     let machine = Machine::read();
     let mut report = Report::default();
     let time_max = Duration::from_secs(options.timeout.get());
+    // A shell's background job ignores SIGINT, and so would the servers that it starts. With a
+    // handler installed before the driver runs, they get the signal's default action instead.
+    let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
     // Dropping the driver kills its servers.
     let result = tokio::select! {
         result = driver(&mut report) => result,
         () = tokio::time::sleep(time_max) => Err(anyhow!("not done after {time_max:?}: see --timeout")),
-        _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
+        _ = interrupted.recv() => Err(anyhow!("interrupted")),
         _ = terminated.recv() => Err(anyhow!("terminated")),
     };
     let text = format!("{machine}\nmedians over the rounds, some with (min-max)\n{report}");
@@ -116,7 +119,29 @@ pub(crate) fn seconds(text: &str) -> anyhow::Result<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
+
+    #[tokio::test]
+    async fn children_end_on_signals() {
+        let options = Options { json: false, timeout: NonZeroU64::new(600).unwrap() };
+        let driver = async |_: &mut Report| {
+            for script in ["kill -INT $$", "kill -TERM $$"] {
+                ensure!(!Command::new("sh").args(["-c", script]).status()?.success(), "{script}");
+            }
+            Ok(())
+        };
+        run(&options, driver).await.unwrap();
+    }
+
+    #[test]
+    fn ignored_signals_are_not_inherited() {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "trap '' INT TERM; exec \"$0\" children_end_on_signals"]);
+        let output = shell.arg(std::env::current_exe().unwrap()).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    }
 
     #[tokio::test]
     async fn turns_rotate_but_results_do_not() {
