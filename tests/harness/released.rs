@@ -1,7 +1,7 @@
 //! Earlier versions: their binaries, and what users of each rely on.
 //!
-//! They are not part of this repository. `TOLLGATE_RELEASED` names a folder that has one for each
-//! version; the README there says what its files promise, and none of them is ever changed.
+//! `TOLLGATE_RELEASED` names a folder that has one for each version. `tests/released/README.md`
+//! says what its files promise, and none of them is ever changed.
 //!
 //! This build counts as a version too. A check that cannot handle its files thus fails with the
 //! change that causes it, and not after the next release.

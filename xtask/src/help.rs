@@ -127,7 +127,8 @@ Environment
                      an oauth2-proxy binary; else from PATH, else from conda-forge
   TOLLGATE_PEBBLE    a folder with pebble and pebble-challtestsrv; else built with Go
   TOLLGATE_VECTORS   a folder of recorded test vectors; tests that need it skip without it
-  TOLLGATE_RELEASED  a folder of earlier versions, for released; else ../shared/released
+  TOLLGATE_RELEASED  a folder of earlier versions, for released; else ../shared/released, else
+                     they are built from their commits
   PROPTEST_RNG_SEED  the seed of the property tests; else 1
   Set for the tests: TOLLGATE_BIN (the built tollgate), TOLLGATE_ENVOY, TOLLGATE_PYTHON (one that
   has the tests' Python packages), TOLLGATE_VECTORS (absolute), TOLLGATE_SKIP_LOG (a file to

@@ -1,7 +1,9 @@
 //! `cargo xtask released`: what users of earlier versions rely on, checked against this build.
 //!
 //! The checks are tests of the suites, so that they have their harness: `tests/suites/released/`.
-//! They need a folder of earlier versions, and a new version is a folder more there.
+//! They need a folder of earlier versions. Where there is none, it is built from the repository.
+
+pub(crate) mod history;
 
 use anyhow::{Context as _, Result, bail};
 
@@ -17,7 +19,7 @@ const DEFAULT_DIR: &str = "../shared/released";
 /// The module of the suites that has the checks.
 const TESTS: &str = "released::";
 
-/// Runs them; a missing folder is an error.
+/// Runs them; a skip is an error.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
     match run_ci(workspace, &programs::build_suites()?)? {
         None => Ok(()),
@@ -28,8 +30,12 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
 /// Runs them, or returns why they were skipped.
 pub(crate) fn run_ci(workspace: &Workspace, suites: &programs::Program) -> Result<Option<String>> {
     let default = || workspace.root.join(DEFAULT_DIR).canonicalize().ok();
-    let Some(versions) = setup::given(VARIABLE)?.or_else(default) else {
-        return Ok(Some(format!("{VARIABLE} names no folder of earlier versions")));
+    let versions = match setup::given(VARIABLE)?.or_else(default) {
+        Some(versions) => versions,
+        None => match history::obstacle(workspace)? {
+            Some(reason) => return Ok(Some(reason)),
+            None => history::assemble(workspace)?,
+        },
     };
     let mut tests = suites.command(workspace);
     // One after the other: a compiler beside them would take the time that a cluster under load

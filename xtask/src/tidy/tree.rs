@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result};
 
 use super::code::Code;
 use crate::process;
+use crate::released::history::FIXTURES;
 use crate::workspace::Workspace;
 
 /// Every text file of the source tree.
@@ -61,9 +62,10 @@ impl Tree {
 
 impl SourceFile {
     pub(crate) fn new(path: &str, text: String) -> Self {
-        // Generated code is exempt; a separate test checks that it is up to date.
+        // Generated code is exempt; a separate test checks that it is up to date. So are the
+        // programs of released versions, which never change.
         let is_checked = path.ends_with(".rs") && !path.contains("/src/generated/");
-        let code = is_checked.then(|| Code::new(&text));
+        let code = (is_checked && !path.starts_with(FIXTURES)).then(|| Code::new(&text));
         Self { path: path.to_owned(), text, code }
     }
 }
