@@ -9,6 +9,7 @@ use zstd::stream::raw::CParameter;
 /// Level 1 of zlib-rs has fixed Huffman codes, and leaves JSON half as large again.
 const GZIP_LEVEL: u32 = 3;
 
+/// `.cargo/config.toml` leaves out the code of higher levels.
 const ZSTD_LEVEL: i32 = 1;
 
 /// A window of 128 KiB. It bounds the encoder's memory, and the block that one slice may compress.

@@ -65,11 +65,6 @@ impl Registry {
         Some((self.respell_client(row.value, Aliases::current), row.record.revision()))
     }
 
-    /// The number of clients that have a record.
-    pub fn client_count(&self) -> usize {
-        CLIENTS.count(self)
-    }
-
     /// Up to `count` matching clients after `after` in the order of their names, and whether there
     /// are more.
     pub fn list_clients(

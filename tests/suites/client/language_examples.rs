@@ -1,7 +1,7 @@
 //! The examples in `docs/examples` do what their README says, with nothing but the published
 //! `.proto` files.
 //!
-//! Python's packages are in the environment that `cargo xtask test` makes; Go's toolchain and
+//! Python's packages are in the environment that `cargo xtask interop` makes; Go's toolchain and
 //! modules are used where the machine has them.
 
 use std::ffi::OsStr;

@@ -9,9 +9,9 @@ use super::tree::Tree;
 
 const CARGO_CONFIG: &str = ".cargo/config.toml";
 
-/// The settings allowed there, without whitespace. The installed binary needs neither.
-const SETTINGS: [&str; 2] =
-    [r#"rustflags=["--cfg","tokio_unstable"]"#, r#"MALLOC_CONF="thp:always,metadata_thp:always""#];
+/// The starts of the settings allowed there, without whitespace. The installed binary needs none.
+const SETTINGS: [&str; 3] =
+    [r#"rustflags=["--cfg","tokio_unstable"]"#, "MALLOC_CONF=", "CFLAGS=\"-DZSTD_EXCLUDE_"];
 
 /// Code that is not part of the installed binary.
 const NOT_INSTALLED: [&str; 5] = ["benches/", "fuzz/", "raft/src/sim/", "tests/", "xtask/"];
@@ -49,7 +49,10 @@ fn build_settings(config: &str) -> Vec<Finding> {
         let line: String = line.split('#').take(1).flat_map(str::split_whitespace).collect();
         if line.starts_with('[') {
             table = line;
-        } else if !line.is_empty() && table != "[alias]" && !SETTINGS.contains(&line.as_str()) {
+        } else if !line.is_empty()
+            && table != "[alias]"
+            && !SETTINGS.iter().any(|setting| line.starts_with(setting))
+        {
             let message = "`cargo install --git` ignores this file: do not configure builds here";
             findings.push(Finding::new(CARGO_CONFIG, index + 1, message.into()));
         }

@@ -5,7 +5,6 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, de};
 use tollgate_auth::KeyQuota;
 use tollgate_core::descriptor::HITS_MAX;
 
@@ -49,12 +48,6 @@ impl fmt::Display for KeyQuotaText {
         }
         write!(f, "{}", Rate { hits, per })?;
         burst.map_or(Ok(()), |burst| write!(f, ",burst={burst}"))
-    }
-}
-
-impl<'de> Deserialize<'de> for KeyQuotaText {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
     }
 }
 
