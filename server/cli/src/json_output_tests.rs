@@ -383,8 +383,9 @@ fn local_reports_have_their_fields() {
                     variables[].name variables[].value";
     assert_eq!(fields(&environment), expected);
     let (name, version, architecture, system) = (text(), text(), text(), text());
-    let version = Version { name, version, architecture, system };
-    assert_eq!(fields(&version), "architecture name system version");
+    let version =
+        Version { name, version, architecture, system, commit: Some(text()), feature_level: 1 };
+    assert_eq!(fields(&version), "architecture commit feature_level name system version");
 }
 
 #[path = "json_cluster_tests.rs"]
