@@ -48,7 +48,7 @@ pub(crate) fn apply(
             "set-cookie" => Some(reverse.cookie(value.as_bytes())),
             _ => None,
         };
-        if let Some(Ok(changed)) = changed.map(String::into_bytes).map(HeaderValue::try_from) {
+        if let Some(Ok(changed)) = changed.map(HeaderValue::try_from) {
             *value = changed;
         }
     }

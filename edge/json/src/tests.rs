@@ -30,6 +30,14 @@ fn edits_preserve_untouched_text() {
     assert_eq!(edited(text, &Edits::default()), text.trim());
 }
 
+/// A body that does not parse can pass unedited.
+#[test]
+fn no_member_name_is_reserved() {
+    let kept = r#""a":{"$serde_json::private::RawValue":1}"#;
+    let edits = Edits { remove: vec![pointer("/secret")], ..Edits::default() };
+    assert_eq!(edited(&format!(r#"{{{kept},"secret":2}}"#), &edits), format!("{{{kept}}}"));
+}
+
 #[test]
 fn edits_are_made_in_one_order() {
     let edits = Edits {
