@@ -25,6 +25,7 @@ use crate::types::{LogId, NodeId};
 /// Adapts [`NodeInner`] to the peer service.
 pub(super) struct NodeHandler(pub(super) Arc<NodeInner>);
 
+// The rare calls are inlined, and so compiled together with `Cluster::start`.
 impl PeerHandler for NodeHandler {
     fn group(&self, route: &message::Route) -> Result<Arc<Group>, Status> {
         let running = self.0.running_for(route)?;
@@ -56,6 +57,7 @@ impl PeerHandler for NodeHandler {
         Ok(Box::new(move |heartbeat| heartbeats.receive(from, heartbeat)))
     }
 
+    #[inline]
     fn hello(&self, request: message::HelloRequest) -> message::HelloResponse {
         let local = self.0.local();
         self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
@@ -113,6 +115,7 @@ impl PeerHandler for NodeHandler {
         self.0.running().map(|running| Arc::clone(&running.forwarder))
     }
 
+    #[inline]
     fn bootstrap(
         &self,
         request: message::BootstrapRequest,
@@ -138,6 +141,7 @@ impl PeerHandler for NodeHandler {
         })
     }
 
+    #[inline]
     fn join(
         &self,
         request: message::JoinRequest,
@@ -146,6 +150,7 @@ impl PeerHandler for NodeHandler {
         Box::pin(async move { admit(&node, request).await })
     }
 
+    #[inline]
     fn change(
         &self,
         request: message::ChangeRequest,

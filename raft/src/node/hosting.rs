@@ -85,6 +85,7 @@ impl RunningGroups {
     }
 
     /// Makes a replica known, and starts its election timer and its reconciliation.
+    #[inline] // compiled together with `Cluster::start`
     pub(super) fn install(&self, node: &NodeInner, group: Arc<Group>, tasks: ReplicaTasks) {
         let (id, factory) = (group.id(), self.factory.for_group(group.id()));
         let reconciler = Reconciler {

@@ -1,5 +1,7 @@
 //! Runs the attempts of a call.
 
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use http::HeaderMap;
@@ -9,6 +11,7 @@ use tonic::Status;
 
 use crate::attempts::{Attempt, Attempts, CallRules, Outcome};
 use crate::error::NodeError;
+use crate::node::decode;
 use crate::nodes::Nodes;
 
 /// The final response to a call, or else the last one.
@@ -95,10 +98,22 @@ impl Nodes {
         metadata: &HeaderMap,
         message: &impl Message,
     ) -> Result<R, NodeError> {
-        let send = |attempt: Attempt| async move {
-            attempt.node.send(path, metadata, message.encode_to_vec()).await
+        decode(self.unary_bytes(rules, path, metadata, message.encode_to_vec().into()).await?)
+    }
+
+    /// Boxed, so that the attempts are compiled once for all types of messages.
+    fn unary_bytes<'a>(
+        &'a self,
+        rules: CallRules,
+        path: &'static str,
+        metadata: &'a HeaderMap,
+        message: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, NodeError>> {
+        let send = move |attempt: Attempt| {
+            let message = message.clone();
+            async move { attempt.node.send_bytes(path, metadata, message).await }
         };
-        Ok(self.call(rules, send, |_| Outcome::Final).await?.response)
+        Box::pin(async move { Ok(self.call(rules, send, |_| Outcome::Final).await?.response) })
     }
 }
 

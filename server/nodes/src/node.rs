@@ -139,11 +139,20 @@ impl Node {
         metadata: &HeaderMap,
         message: Vec<u8>,
     ) -> Result<R, NodeError> {
+        decode(self.send_bytes(path, metadata, message.into()).await?)
+    }
+
+    pub(crate) async fn send_bytes(
+        &self,
+        path: &'static str,
+        metadata: &HeaderMap,
+        message: Bytes,
+    ) -> Result<Bytes, NodeError> {
         let in_use = self.channel_with_room();
         let channel = Channel::clone(&in_use);
         // Boxed, so that the future of a call over a stream stays small.
-        let response = Box::pin(transport::unary(channel, path, metadata, message.into())).await?;
-        decode(response.into_inner())
+        let response = Box::pin(transport::unary(channel, path, metadata, message)).await?;
+        Ok(response.into_inner())
     }
 
     /// Like [`Self::send`] for an ext_authz request. Concurrent ones share a stream, unless they
@@ -277,6 +286,6 @@ impl PartialEq for Node {
     }
 }
 
-fn decode<R: Message + Default>(message: Bytes) -> Result<R, NodeError> {
+pub(crate) fn decode<R: Message + Default>(message: Bytes) -> Result<R, NodeError> {
     R::decode(message).map_err(|_| NodeError::Lost(Status::internal("its response is malformed")))
 }
