@@ -30,8 +30,7 @@ pub(crate) const UNOPTIMIZED: [&str; 5] = [
 pub(crate) fn cargo() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     if std::env::var_os(INCREMENTAL).is_none() && !has_incremental_state() {
-        // Each codegen unit has its own copy of the inline functions.
-        cargo.env(INCREMENTAL, "false").env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "2");
+        cargo.env(INCREMENTAL, "false");
     }
     cargo
 }

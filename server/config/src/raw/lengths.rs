@@ -2,7 +2,7 @@
 //! most {ROUTES_MAX} entries.`, and the schema and the reference get the number.
 
 macro_rules! declare_lengths {
-    ($($(#[$doc:meta])* $name:ident = $value:literal;)+) => {
+    ($($(#[$doc:meta])* $name:ident = $value:expr;)+) => {
         $($(#[$doc])* pub(crate) const $name: usize = $value;)+
 
         #[cfg(test)]
@@ -48,7 +48,7 @@ declare_lengths! {
     ROUTE_LIMITS_MAX = 16;
     SEALING_KEYS_MAX = 8;
     /// The OS limit on a Unix socket path.
-    SOCKET_PATH_BYTES_MAX = 107;
+    SOCKET_PATH_BYTES_MAX = tollgate_runtime::os::SOCKET_PATH_BYTES_MAX;
     /// Tags, and rules; each is looked at in every flush.
     STATSD_TAGS_MAX = 100;
     STEPS_MAX = 50;

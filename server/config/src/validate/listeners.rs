@@ -9,7 +9,6 @@ use tollgate_listen::drain::ConnectionAge;
 use tollgate_listen::tls::{
     ClientAuth, ClientCertPolicy, KeyPairFiles, ManagedCert, PemError, Protocol, San, Tls,
 };
-use tollgate_runtime::os::SOCKET_PATH_BYTES_MAX;
 
 use super::edge::{connection_config, edge_addresses, edge_token, primary_listener};
 use super::{Field, is_header_name};
