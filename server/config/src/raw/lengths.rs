@@ -6,7 +6,7 @@ macro_rules! declare_lengths {
         $($(#[$doc])* pub(crate) const $name: usize = $value;)+
 
         #[cfg(test)]
-        pub(crate) const ALL: &[(&str, u64)] = &[$((stringify!($name), $value)),+];
+        pub(crate) const ALL: &[(&str, u64)] = &[$((stringify!($name), $name as u64)),+];
     };
 }
 
