@@ -1,74 +1,43 @@
 //! JWT signature algorithms (RFC 7518 §3.1, RFC 8037, RFC 9864).
 
-/// A JWT signature algorithm. Unlisted ones, including "none", are rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Algorithm {
-    /// HMAC with SHA-256: only with keys that are configured here, never with fetched ones.
-    Hs256,
-    /// HMAC with SHA-384, likewise.
-    Hs384,
-    /// HMAC with SHA-512, likewise.
-    Hs512,
-    /// RSASSA-PKCS1-v1_5 with SHA-256.
-    Rs256,
-    /// RSASSA-PKCS1-v1_5 with SHA-384.
-    Rs384,
-    /// RSASSA-PKCS1-v1_5 with SHA-512.
-    Rs512,
-    /// RSASSA-PSS with SHA-256.
-    Ps256,
-    /// RSASSA-PSS with SHA-384.
-    Ps384,
-    /// RSASSA-PSS with SHA-512.
-    Ps512,
-    /// ECDSA on P-256 with SHA-256.
-    Es256,
-    /// ECDSA on P-384 with SHA-384.
-    Es384,
-    /// Ed25519, which tokens call `EdDSA` or `Ed25519`.
-    EdDsa,
+tollgate_core::named_enum! {
+    /// A JWT signature algorithm. Unlisted ones, including "none", are rejected. The names appear
+    /// in headers and in the configuration.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Algorithm {
+        /// HMAC with SHA-256: only with keys that are configured here, never with fetched ones.
+        Hs256 = "HS256",
+        /// HMAC with SHA-384, likewise.
+        Hs384 = "HS384",
+        /// HMAC with SHA-512, likewise.
+        Hs512 = "HS512",
+        /// RSASSA-PKCS1-v1_5 with SHA-256.
+        Rs256 = "RS256",
+        /// RSASSA-PKCS1-v1_5 with SHA-384.
+        Rs384 = "RS384",
+        /// RSASSA-PKCS1-v1_5 with SHA-512.
+        Rs512 = "RS512",
+        /// RSASSA-PSS with SHA-256.
+        Ps256 = "PS256",
+        /// RSASSA-PSS with SHA-384.
+        Ps384 = "PS384",
+        /// RSASSA-PSS with SHA-512.
+        Ps512 = "PS512",
+        /// ECDSA on P-256 with SHA-256.
+        Es256 = "ES256",
+        /// ECDSA on P-384 with SHA-384.
+        Es384 = "ES384",
+        /// Ed25519, which tokens call `EdDSA` or `Ed25519`.
+        EdDsa = "EdDSA",
+    }
 }
 
 impl Algorithm {
-    /// Every supported algorithm.
-    pub const ALL: [Self; 12] = [
-        Self::Hs256,
-        Self::Hs384,
-        Self::Hs512,
-        Self::Rs256,
-        Self::Rs384,
-        Self::Rs512,
-        Self::Ps256,
-        Self::Ps384,
-        Self::Ps512,
-        Self::Es256,
-        Self::Es384,
-        Self::EdDsa,
-    ];
-
     /// Parses a header's `alg`, which must match exactly.
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "Ed25519" => Some(Self::EdDsa),
             _ => Self::ALL.into_iter().find(|algorithm| algorithm.name() == name),
-        }
-    }
-
-    /// The algorithm's name in headers and in the configuration.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Hs256 => "HS256",
-            Self::Hs384 => "HS384",
-            Self::Hs512 => "HS512",
-            Self::Rs256 => "RS256",
-            Self::Rs384 => "RS384",
-            Self::Rs512 => "RS512",
-            Self::Ps256 => "PS256",
-            Self::Ps384 => "PS384",
-            Self::Ps512 => "PS512",
-            Self::Es256 => "ES256",
-            Self::Es384 => "ES384",
-            Self::EdDsa => "EdDSA",
         }
     }
 

@@ -214,11 +214,7 @@ impl KeySecret {
     }
 }
 
-impl std::fmt::Debug for KeySecret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("KeySecret(..)")
-    }
-}
+crate::partial_debug!(KeySecret, "KeySecret(..)");
 
 /// The share of the store that a bucket counts against: its limit's, or its domain's if the caller
 /// supplied the limit or a cluster member does not support per-limit shares yet.

@@ -2,46 +2,27 @@
 //!
 //! The edge collects them as the response passes, and Envoy reports them when its stream ends.
 
-/// An API whose responses report how many tokens a request used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UsageFormat {
-    /// Chat completions and legacy completions.
-    OpenAiChat,
-    /// The responses API.
-    OpenAiResponses,
-    /// Embeddings.
-    OpenAiEmbeddings,
-    /// Anthropic's messages.
-    Anthropic,
-    /// Gemini's `generateContent` and `streamGenerateContent`.
-    Gemini,
-    /// Gemini's Interactions API.
-    GeminiInteractions,
+crate::named_enum! {
+    /// An API whose responses report how many tokens a request used. The names appear in
+    /// configuration.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum UsageFormat {
+        /// Chat completions and legacy completions.
+        OpenAiChat = "openai_chat",
+        /// The responses API.
+        OpenAiResponses = "openai_responses",
+        /// Embeddings.
+        OpenAiEmbeddings = "openai_embeddings",
+        /// Anthropic's messages.
+        Anthropic = "anthropic",
+        /// Gemini's `generateContent` and `streamGenerateContent`.
+        Gemini = "gemini",
+        /// Gemini's Interactions API.
+        GeminiInteractions = "gemini_interactions",
+    }
 }
 
 impl UsageFormat {
-    /// Every format.
-    pub const ALL: [Self; 6] = [
-        Self::OpenAiChat,
-        Self::OpenAiResponses,
-        Self::OpenAiEmbeddings,
-        Self::Anthropic,
-        Self::Gemini,
-        Self::GeminiInteractions,
-    ];
-
-    /// The name in configuration.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::OpenAiChat => "openai_chat",
-            Self::OpenAiResponses => "openai_responses",
-            Self::OpenAiEmbeddings => "openai_embeddings",
-            Self::Anthropic => "anthropic",
-            Self::Gemini => "gemini",
-            Self::GeminiInteractions => "gemini_interactions",
-        }
-    }
-
     /// Whether a request can have the model work on after its response has ended.
     pub const fn has_background_mode(self) -> bool {
         matches!(self, Self::OpenAiResponses | Self::GeminiInteractions)

@@ -4,10 +4,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http_body::{Body, Frame, SizeHint};
+use http_body::{Body, SizeHint};
 use hyper::body::Incoming;
 
 use crate::framing::Http2Body;
+use crate::response::PollFrame;
 
 /// A request's body, as it arrives.
 #[derive(Debug)]
@@ -32,10 +33,7 @@ impl Body for ClientBody {
     type Data = Bytes;
     type Error = UploadError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<UploadError> {
         match self.get_mut() {
             Self::Http1(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
             Self::Http2(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),

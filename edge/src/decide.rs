@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::cell::Cell;
-use std::fmt;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::pin::Pin;
@@ -108,12 +107,8 @@ pub struct AdmissionState {
     pub applied: Cell<Option<Box<str>>>,
 }
 
-/// Omits the body's values, which may be secret.
-impl fmt::Debug for AdmissionState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AdmissionState").field("may_wait", &self.may_wait).finish_non_exhaustive()
-    }
-}
+// Omits the body's values, which may be secret.
+tollgate_core::partial_debug!(AdmissionState { may_wait, .. });
 
 /// One member of a request's JSON body.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,6 @@
 //! holds end when the last of them is dropped, so every way in which a request ends is covered.
 
 use std::cell::{Cell, RefCell};
-use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -301,11 +300,7 @@ impl Drop for Meter {
     }
 }
 
-impl fmt::Debug for Meter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Meter").finish_non_exhaustive()
-    }
-}
+tollgate_core::partial_debug!(Meter { .. });
 
 fn lines(headers: &HeaderMap, names: &[Box<str>]) -> Vec<(Box<str>, String)> {
     let mut lines = Vec::new();

@@ -25,6 +25,9 @@ use crate::upstream::{
 };
 use crate::watch::Watch;
 
+/// The result of polling a body for its next frame.
+pub(crate) type PollFrame<E> = Poll<Option<Result<Frame<Bytes>, E>>>;
+
 /// A response body.
 pub(crate) struct ResponseBody {
     body: BodySource,
@@ -151,10 +154,7 @@ impl Body for ResponseBody {
     type Data = Bytes;
     type Error = BodyError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<BodyError> {
         let this = self.get_mut();
         let mut polled = match &mut this.body {
             BodySource::Local(body) => {

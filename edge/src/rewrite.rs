@@ -1,7 +1,6 @@
 //! Rewrites the path and query for the upstream.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use percent_encoding::{
     AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode, utf8_percent_encode,
@@ -40,35 +39,27 @@ enum Segment {
 }
 
 /// Why a rewrite target is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RewriteError {
     /// Not a valid path.
+    #[error(
+        "invalid target path: expected a percent-encoded path that starts with `/` and has no \
+         host, `//`, `.` or `..` segments; insert parts of `match.path` with `:name` or `*`, \
+         such as `/v2/users/:id` or `/v2/*`"
+    )]
     Path,
     /// The route's path has no such name.
+    #[error(
+        "unknown path parameter `:{0}`; capture it in `match.path` with a `:{0}` segment, or \
+         with `(?<{0}>…)` in a regular expression"
+    )]
     Unknown(String),
     /// `*` stands elsewhere than at the end, or the route's path has none.
+    #[error(
+        "`*` must be the whole last segment, and requires a `match.path` that ends in `/*`; \
+         to strip a prefix, match `/api/*` and rewrite to `/*`"
+    )]
     Rest,
-}
-
-impl fmt::Display for RewriteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Path => f.write_str(
-                "invalid target path: expected a percent-encoded path that starts with `/` and \
-                 has no host, `//`, `.` or `..` segments; insert parts of `match.path` with \
-                 `:name` or `*`, such as `/v2/users/:id` or `/v2/*`",
-            ),
-            Self::Unknown(name) => write!(
-                f,
-                "unknown path parameter `:{name}`; capture it in `match.path` with a `:{name}` \
-                 segment, or with `(?<{name}>…)` in a regular expression"
-            ),
-            Self::Rest => f.write_str(
-                "`*` must be the whole last segment, and requires a `match.path` that ends in \
-                 `/*`; to strip a prefix, match `/api/*` and rewrite to `/*`",
-            ),
-        }
-    }
 }
 
 impl Rewrite {

@@ -298,12 +298,8 @@ fn longest_idle<T>(all: impl Iterator<Item = (T, Usage)>, eviction: EvictionPoli
     all.min_by_key(|(_, usage)| rank(usage)).map(|(one, _)| one)
 }
 
-/// Omits the shared tracker.
-impl fmt::Debug for ConnectionState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConnectionState").field("number", &self.number).finish_non_exhaustive()
-    }
-}
+// Omits the shared tracker.
+tollgate_core::partial_debug!(ConnectionState { number, .. });
 
 impl ConnectionState {
     fn usage(&self, now: u32) -> Usage {

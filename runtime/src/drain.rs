@@ -131,13 +131,15 @@ pub struct Signals {
     ignores_terminate: bool,
 }
 
-/// The signal that requested shutdown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ShutdownSignal {
-    /// SIGINT: a person at a terminal.
-    Interrupt,
-    /// SIGTERM: an orchestrator.
-    Terminate,
+tollgate_core::named_enum! {
+    /// The signal that requested shutdown.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum ShutdownSignal {
+        /// SIGINT: a person at a terminal.
+        Interrupt = "SIGINT",
+        /// SIGTERM: an orchestrator.
+        Terminate = "SIGTERM",
+    }
 }
 
 impl Signals {
@@ -164,16 +166,6 @@ impl Signals {
         tokio::select! {
             _ = self.interrupt.recv() => ShutdownSignal::Interrupt,
             _ = self.terminate.recv(), if !self.ignores_terminate => ShutdownSignal::Terminate,
-        }
-    }
-}
-
-impl ShutdownSignal {
-    /// The signal's name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Interrupt => "SIGINT",
-            Self::Terminate => "SIGTERM",
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Listening sockets with the options that the standard library cannot set.
 
 use std::io;
-use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6, TcpListener};
+use std::net::{SocketAddr, TcpListener};
 
 use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
@@ -17,7 +17,7 @@ const BACKLOG: i32 = 1_024;
 /// [`ListenError`] if the address cannot be bound.
 pub fn tcp(address: SocketAddr) -> Result<TcpListener, ListenError> {
     let bound = bind(address).or_else(|error| match address {
-        SocketAddr::V6(v6) if is_wildcard(v6) && is_missing_ipv6(&error) => {
+        SocketAddr::V6(v6) if v6.ip().is_unspecified() && is_missing_ipv6(&error) => {
             bind(SocketAddr::from(([0, 0, 0, 0], v6.port())))
         }
         _ => Err(error),
@@ -45,10 +45,6 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())
-}
-
-fn is_wildcard(address: SocketAddrV6) -> bool {
-    *address.ip() == Ipv6Addr::UNSPECIFIED
 }
 
 /// Whether the error means that IPv6 is compiled out or disabled.

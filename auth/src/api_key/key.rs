@@ -50,16 +50,18 @@ pub struct CachedKey {
     identities: [OnceLock<Arc<Identity>>; SECRETS_MAX],
 }
 
-/// Whether a key is usable.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum KeyStatus {
-    /// Usable.
-    #[default]
-    Active,
-    /// Temporarily disabled.
-    Suspended,
-    /// Permanently disabled.
-    Revoked,
+tollgate_core::named_enum! {
+    /// Whether a key is usable. The names appear in the API and in logs.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    pub enum KeyStatus {
+        /// Usable.
+        #[default]
+        Active = "active",
+        /// Temporarily disabled.
+        Suspended = "suspended",
+        /// Permanently disabled.
+        Revoked = "revoked",
+    }
 }
 
 /// One stored secret of a key.
@@ -73,20 +75,6 @@ pub struct KeySecret {
     pub created: Wall,
     /// Expiry time; `None` means as long as the key.
     pub until: Option<Wall>,
-}
-
-impl KeyStatus {
-    /// Every status.
-    pub const ALL: [Self; 3] = [Self::Active, Self::Suspended, Self::Revoked];
-
-    /// The name in the API and in logs.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Active => "active",
-            Self::Suspended => "suspended",
-            Self::Revoked => "revoked",
-        }
-    }
 }
 
 impl CachedKey {

@@ -9,6 +9,7 @@ use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
+use tollgate_core::hex;
 
 use super::{HEADER_BYTES_MAX, XfccElement, XfccKey};
 
@@ -50,12 +51,7 @@ impl Fingerprint {
     }
 
     fn from_hex(text: &str) -> Option<Self> {
-        let mut digits = text.chars().map(|digit| digit.to_digit(16));
-        let mut bytes = [0; SHA256_OUTPUT_LEN];
-        for byte in &mut bytes {
-            *byte = u8::try_from(digits.next()?? * 16 + digits.next()??).ok()?;
-        }
-        digits.next().is_none().then_some(Self(bytes))
+        hex::decode(text).map(Self)
     }
 }
 

@@ -23,35 +23,25 @@ pub struct XfccElement<'a> {
     pairs: Vec<(XfccKey, Cow<'a, str>)>,
 }
 
-/// A key in an element of `x-forwarded-client-cert`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum XfccKey {
-    /// The URI of the proxy's own certificate.
-    By,
-    /// SHA-256 of the client's certificate, in hexadecimal.
-    Hash,
-    /// The client's certificate: PEM, percent-encoded.
-    Cert,
-    /// The client's certificate with its chain.
-    Chain,
-    /// The certificate's subject (RFC 2253).
-    Subject,
-    /// A URI SAN.
-    Uri,
-    /// A DNS SAN.
-    Dns,
-}
-
-impl XfccKey {
-    const ALL: [(Self, &'static str); 7] = [
-        (Self::By, "By"),
-        (Self::Hash, "Hash"),
-        (Self::Cert, "Cert"),
-        (Self::Chain, "Chain"),
-        (Self::Subject, "Subject"),
-        (Self::Uri, "URI"),
-        (Self::Dns, "DNS"),
-    ];
+tollgate_core::named_enum! {
+    /// A key in an element of `x-forwarded-client-cert`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum XfccKey {
+        /// The URI of the proxy's own certificate.
+        By = "By",
+        /// SHA-256 of the client's certificate, in hexadecimal.
+        Hash = "Hash",
+        /// The client's certificate: PEM, percent-encoded.
+        Cert = "Cert",
+        /// The client's certificate with its chain.
+        Chain = "Chain",
+        /// The certificate's subject (RFC 2253).
+        Subject = "Subject",
+        /// A URI SAN.
+        Uri = "URI",
+        /// A DNS SAN.
+        Dns = "DNS",
+    }
 }
 
 impl<'a> XfccElement<'a> {
@@ -75,10 +65,10 @@ impl<'a> XfccElement<'a> {
             let (key, tail) = rest.split_once('=').ok_or(MALFORMED)?;
             let is_key = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric());
             let (value, tail) = if is_key { parse_value(tail)? } else { return Err(MALFORMED) };
-            let entry = XfccKey::ALL.iter().find(|(_, name)| name.eq_ignore_ascii_case(key));
+            let entry = XfccKey::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(key));
             // Ignore keys that later versions may add.
-            if let Some((key, _)) = entry {
-                last.pairs.push((*key, value));
+            if let Some(key) = entry {
+                last.pairs.push((key, value));
             }
             if last.pairs.len() > PAIRS_MAX {
                 return Err(MALFORMED);
@@ -146,9 +136,8 @@ fn unescape(value: &str) -> Cow<'_, str> {
 impl fmt::Display for XfccElement<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (key, value)) in self.pairs.iter().enumerate() {
-            let name = XfccKey::ALL.iter().find(|(entry, _)| entry == key).map_or("", |(_, n)| n);
             let value = value.replace('\\', "\\\\").replace('"', "\\\"");
-            write!(f, "{}{name}=\"{value}\"", if index > 0 { ";" } else { "" })?;
+            write!(f, "{}{key}=\"{value}\"", if index > 0 { ";" } else { "" })?;
         }
         Ok(())
     }

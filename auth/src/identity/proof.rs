@@ -4,7 +4,6 @@
 //! retired or its provider is renamed, and none of these withdraws anything.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -53,11 +52,7 @@ pub struct OpaqueToken {
     pub(crate) endpoint: u64,
 }
 
-impl fmt::Debug for OpaqueToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OpaqueToken")
-    }
-}
+tollgate_core::partial_debug!(OpaqueToken, "OpaqueToken");
 
 /// One credential as a standalone edge keeps it. Nodes of other versions read it, so no field may
 /// be renamed.

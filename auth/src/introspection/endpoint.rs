@@ -1,6 +1,5 @@
 //! Calls an issuer's introspection endpoint (RFC 7662 §2.1), and finds it by discovery.
 
-use std::fmt;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -71,11 +70,7 @@ pub struct EndpointSettings {
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientSecret(pub Box<str>);
 
-impl fmt::Debug for ClientSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ClientSecret")
-    }
-}
+tollgate_core::partial_debug!(ClientSecret, "ClientSecret");
 
 /// How a client authenticates (RFC 6749 §2.3.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

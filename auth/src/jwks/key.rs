@@ -1,7 +1,5 @@
 //! A parsed verification key.
 
-use std::fmt;
-
 use aws_lc_rs::hmac;
 use aws_lc_rs::signature::ParsedPublicKey;
 
@@ -92,10 +90,5 @@ impl Key {
     }
 }
 
-impl fmt::Debug for Key {
-    /// Shows the key's ID and family, never its bytes.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kid, family, .. } = self;
-        f.debug_struct("Key").field("kid", kid).field("family", family).finish_non_exhaustive()
-    }
-}
+// Shows the key's ID and family, never its bytes.
+tollgate_core::partial_debug!(Key { kid, family, .. });

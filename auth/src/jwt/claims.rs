@@ -188,7 +188,7 @@ fn is_same(one: &str, other: &str) -> bool {
 }
 
 /// Whether a text is 32 hexadecimal digits in the groups of a GUID.
-fn is_guid(text: &str) -> bool {
+pub fn is_guid(text: &str) -> bool {
     text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
         && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
 }

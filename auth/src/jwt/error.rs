@@ -1,7 +1,6 @@
 //! JWT validation errors.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::sync::Arc;
 
 use crate::UnusableClaim;
@@ -9,7 +8,8 @@ use crate::UnusableClaim;
 tollgate_core::declare_errors! {
     /// Why a token is invalid. Displays as a reason code for logs and metrics; [`Self::detail`] has
     /// more for operators. Neither contains token data except claim names.
-    #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+    #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+    #[error("{}", self.reason())]
     pub enum JwtError {
         /// The JWT exceeds 16 KiB.
         TooLong = 401 "long",
@@ -158,11 +158,3 @@ impl JwtError {
         text.into()
     }
 }
-
-impl fmt::Display for JwtError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.reason())
-    }
-}
-
-impl std::error::Error for JwtError {}

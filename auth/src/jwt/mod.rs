@@ -45,6 +45,7 @@ mod verifier_tests;
 pub use self::cache::TokenCache;
 pub use self::claim_mapping::ClaimMapping;
 pub(crate) use self::claims::RegisteredClaims;
+pub use self::claims::is_guid;
 pub use self::error::JwtError;
 pub use self::revocations::{
     REVOCATIONS_MAX, Revocation, RevocationKey, RevocationLimitError, RevocationList, Revocations,

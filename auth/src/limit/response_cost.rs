@@ -63,48 +63,35 @@ pub struct Price {
     usage: Option<String>,
 }
 
-/// Why a request is charged what it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CostBasis {
-    /// The cost was computed from the response.
-    Response,
-    /// No upstream got the request, so it is free.
-    NotSent,
-    /// The upstream failed before any output and reported no cost, so the request is free.
-    UpstreamError,
-    /// The request ended early, and its usage was approximated from the text.
-    Approximated,
-    /// The model works on in the background, so the request costs its output cap.
-    Background,
-    /// The request ended before its cost was known. It costs at least its estimate.
-    Incomplete,
-    /// A complete response had no usage. It costs at least its estimate.
-    NoUsage,
-    /// The expression failed, so the estimate is charged.
-    CostFailed,
-    /// The price at admission has changed and is unknown, so the current one is charged.
-    Repriced,
+tollgate_core::named_enum! {
+    /// Why a request is charged what it is. The names appear in logs and metrics.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum CostBasis {
+        /// The cost was computed from the response.
+        Response = "response",
+        /// No upstream got the request, so it is free.
+        NotSent = "not_sent",
+        /// The upstream failed before any output and reported no cost, so the request is free.
+        UpstreamError = "upstream_error",
+        /// The request ended early, and its usage was approximated from the text.
+        Approximated = "approximated",
+        /// The model works on in the background, so the request costs its output cap.
+        Background = "background",
+        /// The request ended before its cost was known. It costs at least its estimate.
+        Incomplete = "incomplete",
+        /// A complete response had no usage. It costs at least its estimate.
+        NoUsage = "no_usage",
+        /// The expression failed, so the estimate is charged.
+        CostFailed = "cost_failed",
+        /// The price at admission has changed and is unknown, so the current one is charged.
+        Repriced = "repriced",
+    }
 }
 
 impl CostBasis {
     /// Whether the charge was not measured.
     pub const fn is_estimated(self) -> bool {
         !matches!(self, Self::Response | Self::NotSent | Self::UpstreamError)
-    }
-
-    /// The name in logs and metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Response => "response",
-            Self::NotSent => "not_sent",
-            Self::UpstreamError => "upstream_error",
-            Self::Approximated => "approximated",
-            Self::Background => "background",
-            Self::Incomplete => "incomplete",
-            Self::NoUsage => "no_usage",
-            Self::CostFailed => "cost_failed",
-            Self::Repriced => "repriced",
-        }
     }
 }
 

@@ -32,43 +32,24 @@ pub(super) const RESPONSE_ROOTS: [&str; 2] = ["response", "usage"];
 /// Values of variables by name, such as `request.path`.
 pub(crate) type Values = serde_json::Map<String, serde_json::Value>;
 
-/// A map variable; only the entries that an expression can see are converted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Table {
-    Headers,
-    Query,
-    Claims,
-    PolicyContext,
-    ResponseHeaders,
-    ResponseTrailers,
-    ResponseBody,
+tollgate_core::named_enum! {
+    /// A map variable; only the entries that an expression can see are converted.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(super) enum Table {
+        Headers = "request.headers",
+        Query = "request.query",
+        Claims = "claims",
+        PolicyContext = "context",
+        ResponseHeaders = "response.headers",
+        ResponseTrailers = "response.trailers",
+        ResponseBody = "response.body",
+    }
 }
 
 impl Table {
-    const ALL: [Self; 7] = [
-        Self::Headers,
-        Self::Query,
-        Self::Claims,
-        Self::PolicyContext,
-        Self::ResponseHeaders,
-        Self::ResponseTrailers,
-        Self::ResponseBody,
-    ];
     pub(super) const COUNT: usize = Self::ALL.len();
     pub(super) const OF_RESPONSE: [Self; 3] =
         [Self::ResponseHeaders, Self::ResponseTrailers, Self::ResponseBody];
-
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Headers => "request.headers",
-            Self::Query => "request.query",
-            Self::Claims => "claims",
-            Self::PolicyContext => "context",
-            Self::ResponseHeaders => "response.headers",
-            Self::ResponseTrailers => "response.trailers",
-            Self::ResponseBody => "response.body",
-        }
-    }
 
     pub(super) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|table| table.name() == name)

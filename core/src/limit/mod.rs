@@ -126,29 +126,20 @@ impl Limit {
     }
 }
 
-/// A limit's behaviour when a replicated ledger is unavailable.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum OnUnavailable {
-    /// An error, so that the caller's own failure mode decides.
-    #[default]
-    Error,
-    /// Every hit is over.
-    Deny,
-    /// Every hit passes, uncounted.
-    Allow,
-    /// Each node decides alone, by its share: [`Quota::shared_by`].
-    Local,
-}
-
-impl OnUnavailable {
-    /// The name in configuration, metrics and tables.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Deny => "deny",
-            Self::Allow => "allow",
-            Self::Local => "local",
-        }
+crate::named_enum! {
+    /// A limit's behaviour when a replicated ledger is unavailable. The names appear in
+    /// configuration, metrics and tables.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+    pub enum OnUnavailable {
+        /// An error, so that the caller's own failure mode decides.
+        #[default]
+        Error = "error",
+        /// Every hit is over.
+        Deny = "deny",
+        /// Every hit passes, uncounted.
+        Allow = "allow",
+        /// Each node decides alone, by its share: [`Quota::shared_by`].
+        Local = "local",
     }
 }
 

@@ -7,28 +7,22 @@ use super::{ColdStartMode, Quota};
 /// A shorter window would end before a lease on it pays.
 const WINDOW_MIN: Duration = Duration::from_millis(100);
 
-/// Where a limit's hits are decided. No mode exceeds the limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Mode {
-    /// Each hit is decided by the ledger.
-    #[default]
-    Exact,
-    /// Every key is leased from its first hit.
-    Leased,
-    /// Hot keys are leased, until the last twentieth of their budget.
-    Auto,
+crate::named_enum! {
+    /// Where a limit's hits are decided. No mode exceeds the limit. The names appear in
+    /// configuration and tables.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+    pub enum Mode {
+        /// Each hit is decided by the ledger.
+        #[default]
+        Exact = "exact",
+        /// Every key is leased from its first hit.
+        Leased = "leased",
+        /// Hot keys are leased, until the last twentieth of their budget.
+        Auto = "auto",
+    }
 }
 
 impl Mode {
-    /// The name in configuration and tables.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Exact => "exact",
-            Self::Leased => "leased",
-            Self::Auto => "auto",
-        }
-    }
-
     /// Why a quota cannot have this mode, if it cannot.
     pub fn conflict(self, quota: &Quota) -> Option<&'static str> {
         if self == Self::Exact {

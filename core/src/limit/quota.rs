@@ -12,25 +12,17 @@ use crate::time::Wall;
 /// is [large](Quota::is_large).
 pub const SMALL_MAX: u64 = u32::MAX as u64;
 
-/// The initial state of a key unknown to the ledger, which may have been charged before the ledger
-/// started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum ColdStartMode {
-    /// Nothing is spent.
-    #[default]
-    Fresh,
-    /// The whole limit counts as spent at the ledger's start, so no window or bucket spanning the
-    /// start exceeds the limit, whatever was admitted before.
-    Spent,
-}
-
-impl ColdStartMode {
-    /// The name in configuration and tables.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Fresh => "fresh",
-            Self::Spent => "spent",
-        }
+crate::named_enum! {
+    /// The initial state of a key unknown to the ledger, which may have been charged before the
+    /// ledger started. The names appear in configuration and tables.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+    pub enum ColdStartMode {
+        /// Nothing is spent.
+        #[default]
+        Fresh = "fresh",
+        /// The whole limit counts as spent at the ledger's start, so no window or bucket spanning
+        /// the start exceeds the limit, whatever was admitted before.
+        Spent = "spent",
     }
 }
 

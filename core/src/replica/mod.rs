@@ -65,7 +65,7 @@ pub struct Session {
     pub seq: u64,
 }
 
-/// A replica's gauges and lifetime counters.
+/// The gauges and lifetime counters of a replica, or of a whole ledger.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Keys.
@@ -90,6 +90,23 @@ pub struct Totals {
     pub sessions: usize,
     /// Executed calls, excluding those served from a cache.
     pub calls: u64,
+}
+
+/// Adds one group's totals.
+impl std::ops::AddAssign for Totals {
+    fn add_assign(&mut self, group: Self) {
+        self.keys += group.keys;
+        self.bytes += group.bytes;
+        self.durable += group.durable;
+        self.durable_bytes += group.durable_bytes;
+        self.notifying += group.notifying;
+        self.stats += group.stats;
+        self.reservations += group.reservations;
+        self.reservations_expired += group.reservations_expired;
+        self.idempotency_keys += group.idempotency_keys;
+        self.sessions += group.sessions;
+        self.calls += group.calls;
+    }
 }
 
 /// How much of its [`GroupBounds`] a replica uses.

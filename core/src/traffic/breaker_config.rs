@@ -84,25 +84,16 @@ pub enum Outcome {
     Unknown,
 }
 
-/// A breaker's current state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// Requests pass.
-    Closed,
-    /// None does.
-    Open,
-    /// One probe may pass, or is in flight.
-    HalfOpen,
-}
-
-impl State {
-    /// The name in APIs, logs and metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Closed => "closed",
-            Self::Open => "open",
-            Self::HalfOpen => "half_open",
-        }
+crate::named_enum! {
+    /// A breaker's current state. The names appear in APIs, logs and metrics.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum State {
+        /// Requests pass.
+        Closed = "closed",
+        /// None does.
+        Open = "open",
+        /// One probe may pass, or is in flight.
+        HalfOpen = "half_open",
     }
 }
 

@@ -40,19 +40,21 @@ const FAILING_CHECKS: u8 = 10;
 /// Nodes are equally near within this time plus a quarter, so that noise moves no load.
 const NEAR_MARGIN: Duration = Duration::from_millis(2);
 
-/// A node's state, best first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NodeState {
-    /// The node passes its health checks.
-    Serving,
-    /// No health check has ended yet.
-    Unknown,
-    /// The node is cut off from its cluster, or has just failed a call.
-    Failing,
-    /// The node is draining or unready.
-    NotServing,
-    /// The node does not respond.
-    Unreachable,
+crate::named_enum! {
+    /// A node's state, best first. The names appear in statuses and logs.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum NodeState {
+        /// The node passes its health checks.
+        Serving = "serving",
+        /// No health check has ended yet.
+        Unknown = "unknown",
+        /// The node is cut off from its cluster, or has just failed a call.
+        Failing = "failing",
+        /// The node is draining or unready.
+        NotServing = "not_serving",
+        /// The node does not respond.
+        Unreachable = "unreachable",
+    }
 }
 
 /// The result of a health check.
@@ -192,17 +194,6 @@ impl NodeState {
             (true, false) => Self::Serving,
             (true, true) => Self::Failing,
             (false, _) => Self::NotServing,
-        }
-    }
-
-    /// The state's name in statuses and logs.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Serving => "serving",
-            Self::Unknown => "unknown",
-            Self::Failing => "failing",
-            Self::NotServing => "not_serving",
-            Self::Unreachable => "unreachable",
         }
     }
 }

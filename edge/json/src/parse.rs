@@ -1,7 +1,7 @@
 //! Validates JSON and parses it one level at a time.
 
-use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize as _, Deserializer as _};
+use serde::Deserializer as _;
+use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::name::Name;
@@ -53,15 +53,6 @@ pub(super) fn elements(text: &str, max: usize) -> Option<Vec<Node<'_>>> {
 
 struct Members(usize);
 struct Elements(usize);
-struct Raw;
-
-impl<'de> DeserializeSeed<'de> for Raw {
-    type Value = &'de str;
-
-    fn deserialize<D: serde::Deserializer<'de>>(self, reader: D) -> Result<&'de str, D::Error> {
-        <&RawValue>::deserialize(reader).map(RawValue::get)
-    }
-}
 
 impl<'de> Visitor<'de> for Members {
     type Value = Vec<(Name<'de>, Node<'de>)>;
@@ -72,11 +63,14 @@ impl<'de> Visitor<'de> for Members {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut all = Vec::new();
-        while let Some(name) = map.next_key_seed(Raw)? {
+        while let Some(name) = map.next_key::<&RawValue>()? {
             if all.len() == self.0 {
                 return Err(A::Error::custom("too many object fields"));
             }
-            all.push((Name::new(name), Node::Text(map.next_value_seed(Raw)?.into())));
+            all.push((
+                Name::new(name.get()),
+                Node::Text(map.next_value::<&RawValue>()?.get().into()),
+            ));
         }
         Ok(all)
     }
@@ -91,11 +85,11 @@ impl<'de> Visitor<'de> for Elements {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         let mut all = Vec::new();
-        while let Some(text) = list.next_element_seed(Raw)? {
+        while let Some(text) = list.next_element::<&RawValue>()? {
             if all.len() == self.0 {
                 return Err(A::Error::custom("too many array elements"));
             }
-            all.push(Node::Text(text.into()));
+            all.push(Node::Text(text.get().into()));
         }
         Ok(all)
     }

@@ -14,6 +14,7 @@ use http_body::{Body, Frame};
 use tollgate_runtime::time_slice::{self, SLICE_BYTES};
 
 use super::encoder::{Coding, Encoder};
+use crate::response::PollFrame;
 use crate::upstream::BodyError;
 
 /// Responses that one core compresses at once. Each holds less than 1 MiB, for as long as its
@@ -119,10 +120,7 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> Body for CompressedBody<B
     type Data = Bytes;
     type Error = BodyError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<BodyError> {
         let this = self.get_mut();
         while this.encoder.is_some() {
             let output = ready!(this.poll_step(cx))?;

@@ -16,24 +16,18 @@ const ZSTD_LEVEL: i32 = 1;
 /// Browsers refuse windows above 8 MiB (RFC 9659).
 const ZSTD_WINDOW_LOG: u32 = 17;
 
-/// A content coding that the edge can produce.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Coding {
-    /// RFC 1952.
-    Gzip,
-    /// RFC 8878.
-    Zstd,
+tollgate_core::named_enum! {
+    /// A content coding that the edge can produce. The names appear in `Content-Encoding`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Coding {
+        /// RFC 1952.
+        Gzip = "gzip",
+        /// RFC 8878.
+        Zstd = "zstd",
+    }
 }
 
 impl Coding {
-    /// The name in `Content-Encoding`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Gzip => "gzip",
-            Self::Zstd => "zstd",
-        }
-    }
-
     /// Marks the entity tags of responses in this coding.
     pub(super) const fn tag_suffix(self) -> &'static str {
         match self {

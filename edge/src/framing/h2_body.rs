@@ -13,6 +13,8 @@ use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 
+use crate::response::PollFrame;
+
 /// Bytes of merged data that a reader gets at once.
 const CHUNK_BYTES: usize = 16 * 1024;
 
@@ -109,10 +111,7 @@ impl Body for Http2Body {
     type Data = Bytes;
     type Error = h2::Error;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<h2::Error> {
         let State { stream, merged, remaining, is_wanted, .. } = &mut *self.0.lock();
         *is_wanted = true;
         let data = match merged.pop_front() {

@@ -13,7 +13,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
-use std::{fmt, io, mem};
+use std::{io, mem};
 
 use bytes::{Buf as _, BytesMut};
 use http::{HeaderMap, Response, StatusCode};
@@ -91,11 +91,7 @@ impl InterimSender<'_> {
     }
 }
 
-impl fmt::Debug for InterimSender<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InterimSender").finish_non_exhaustive()
-    }
-}
+tollgate_core::partial_debug!(InterimSender<'_> { .. });
 
 impl InterimWriter {
     /// Wraps the connection's socket.

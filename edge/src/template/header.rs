@@ -32,11 +32,7 @@ enum Form {
 #[derive(Clone, PartialEq, Eq)]
 struct SensitiveTemplate(TextTemplate);
 
-impl std::fmt::Debug for SensitiveTemplate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Sensitive")
-    }
-}
+tollgate_core::partial_debug!(SensitiveTemplate, "Sensitive");
 
 /// A value that is the same for every request.
 impl From<HeaderValue> for HeaderTemplate {

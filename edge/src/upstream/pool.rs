@@ -1,7 +1,6 @@
 //! Connection pools, by endpoint.
 
 use std::cell::{Cell, RefCell};
-use std::fmt;
 use std::rc::{Rc, Weak};
 use std::sync::{self, Arc};
 use std::time::Duration;
@@ -77,11 +76,7 @@ impl SharedClock {
     }
 }
 
-impl fmt::Debug for SharedClock {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Clocked")
-    }
-}
+tollgate_core::partial_debug!(SharedClock, "Clocked");
 
 impl Pools {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {

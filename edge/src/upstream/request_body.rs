@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -20,6 +19,7 @@ use tollgate_runtime::poll_timer::PollTimer;
 use super::UpstreamError;
 use super::size_limit::SizeLimit;
 use crate::client_body::{ClientBody, UploadError};
+use crate::response::PollFrame;
 
 /// Bytes of a body buffered for retries.
 const REPLAY_BYTES_MAX: usize = 64 * 1024;
@@ -347,20 +347,13 @@ impl IdleTimer {
     }
 }
 
-impl fmt::Debug for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Source").field("received", &self.received).finish_non_exhaustive()
-    }
-}
+tollgate_core::partial_debug!(Source { received, .. });
 
 impl Body for ReplayBody {
     type Data = Bytes;
     type Error = UploadError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, UploadError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<UploadError> {
         let Self { upload, next } = self.get_mut();
         let Some(source) = &upload.0 else { return Poll::Ready(None) };
         let polled = source.borrow_mut().poll(cx, next);

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::HeaderMap;
-use http_body::{Body, Frame, SizeHint};
+use http_body::{Body, SizeHint};
 use tollgate_core::traffic::Outcome;
 
 use super::blame::LASTING;
@@ -20,6 +20,7 @@ use super::retry::FAILURE;
 use super::route_breaker::RouteCircuit;
 use crate::client_body::UploadError;
 use crate::grpc::grpc_status;
+use crate::response::PollFrame;
 
 /// Why a body ended early. An HTTP/2 reset is among its sources, and reaches the client.
 pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;
@@ -138,10 +139,7 @@ impl Body for UpstreamBody {
     type Data = Bytes;
     type Error = BodyError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<BodyError> {
         let this = self.get_mut();
         let read = match &mut this.source {
             Source::Http1(conn, _) => conn.poll_frame(cx).map_err(BodyError::from),

@@ -1,5 +1,6 @@
 //! Values in the paths and queries of the admin API.
 
+use tollgate_core::hex;
 use tollgate_core::key::Key;
 
 /// The default page size.
@@ -48,12 +49,8 @@ pub fn format_key(key: Key) -> String {
 
 /// Parses 32 hexadecimal digits as a key.
 pub fn parse_key(text: &str) -> Option<Key> {
-    if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return None;
-    }
-    let (high, low) = text.split_at(16);
-    let half = |text| u64::from_str_radix(text, 16).ok();
-    Some(Key::from_halves(half(high)?, half(low)?))
+    let key = u128::from_be_bytes(hex::decode(text)?);
+    Some(Key::from_halves((key >> 64) as u64, key as u64))
 }
 
 #[cfg(test)]

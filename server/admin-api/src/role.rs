@@ -1,37 +1,27 @@
 //! Operator roles and caller permissions.
 
-use std::fmt;
-
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// An admin role. From `viewer` on, each role includes the one before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
-#[serde(rename_all = "snake_case")]
-pub enum Role {
-    /// Manages clients, API keys and credits, and reads their usage. Has no other access.
-    Billing,
-    /// Has read-only access.
-    Viewer,
-    /// Also manages counters, reservations, clients, credits, API keys, revocations and rollouts,
-    /// and has all permissions.
-    Operator,
-    /// Also manages admin tokens, the cluster and dashboard links, and deletes usage history.
-    Admin,
+tollgate_core::named_enum! {
+    /// An admin role. From `viewer` on, each role includes the one before it.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
+    #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
+    #[serde(rename_all = "snake_case")]
+    pub enum Role {
+        /// Manages clients, API keys and credits, and reads their usage. Has no other access.
+        Billing = "billing",
+        /// Has read-only access.
+        Viewer = "viewer",
+        /// Also manages counters, reservations, clients, credits, API keys, revocations and
+        /// rollouts, and has all permissions.
+        Operator = "operator",
+        /// Also manages admin tokens, the cluster and dashboard links, and deletes usage history.
+        Admin = "admin",
+    }
 }
 
 impl Role {
-    /// The name in configuration, APIs and logs.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Billing => "billing",
-            Self::Viewer => "viewer",
-            Self::Operator => "operator",
-            Self::Admin => "admin",
-        }
-    }
-
     /// The permissions that the role includes.
     pub const fn permissions(self) -> PermissionSet {
         match self {
@@ -41,68 +31,35 @@ impl Role {
     }
 }
 
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+tollgate_core::named_enum! {
+    /// A permission for a privileged operation of the decision API.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+    #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+    #[serde(rename_all = "snake_case")]
+    #[value(rename_all = "snake_case")]
+    #[cfg_attr(feature = "schema", schemars(inline))]
+    pub enum Permission {
+        /// Send inline limits with a request, or override a named limit with Envoy's `limit`.
+        InlineLimits = "inline_limits",
+        /// Return spent hits to a named limit, by a refund or by negative hits.
+        Refund = "refund",
+        /// Reset a counter.
+        Reset = "reset",
+        /// Attach as a standalone edge: receive rollout state and report statistics.
+        Edge = "edge",
+        /// Hold leases.
+        Lease = "lease",
+        /// Attach as an agent: hold leases, choose any tier, and read API key digests and
+        /// revocations.
+        Agent = "agent",
+        /// Name the tier whose quota applies to a named limit.
+        Tiers = "tiers",
     }
-}
-
-/// A permission for a privileged operation of the decision API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-#[value(rename_all = "snake_case")]
-#[cfg_attr(feature = "schema", schemars(inline))]
-pub enum Permission {
-    /// Send inline limits with a request, or override a named limit with Envoy's `limit`.
-    InlineLimits,
-    /// Return spent hits to a named limit, by a refund or by negative hits.
-    Refund,
-    /// Reset a counter.
-    Reset,
-    /// Attach as a standalone edge: receive rollout state and report statistics.
-    Edge,
-    /// Hold leases.
-    Lease,
-    /// Attach as an agent: hold leases, choose any tier, and read API key digests and revocations.
-    Agent,
-    /// Name the tier whose quota applies to a named limit.
-    Tiers,
 }
 
 impl Permission {
-    /// All permissions.
-    pub const ALL: [Self; 7] = [
-        Self::InlineLimits,
-        Self::Refund,
-        Self::Reset,
-        Self::Edge,
-        Self::Lease,
-        Self::Agent,
-        Self::Tiers,
-    ];
-
-    /// The name in configuration, APIs and logs.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::InlineLimits => "inline_limits",
-            Self::Refund => "refund",
-            Self::Reset => "reset",
-            Self::Edge => "edge",
-            Self::Lease => "lease",
-            Self::Agent => "agent",
-            Self::Tiers => "tiers",
-        }
-    }
-
     const fn bit(self) -> u8 {
         1 << self as u8
-    }
-}
-
-impl fmt::Display for Permission {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

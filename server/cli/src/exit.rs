@@ -10,23 +10,23 @@ use http::StatusCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
     /// Success.
-    Success,
+    Success = 0,
     /// Failed, for a reason that no other code names.
-    Failed,
+    Failed = 1,
     /// Invalid arguments.
-    Usage,
+    Usage = 2,
     /// Invalid configuration.
-    Configuration,
+    Configuration = 3,
     /// Credentials are needed, or these do not suffice.
-    Credentials,
+    Credentials = 4,
     /// No node answers.
-    Unreachable,
+    Unreachable = 5,
     /// The decision would be to deny.
-    Denied,
+    Denied = 6,
     /// The node is there and takes no traffic.
-    Unhealthy,
+    Unhealthy = 10,
     /// Ended by the caller.
-    Cancelled,
+    Cancelled = 130, // as a shell has it for SIGINT
 }
 
 /// Why a command failed.
@@ -67,17 +67,7 @@ impl Exit {
     /// The number that the caller sees.
     #[must_use]
     pub fn code(self) -> u8 {
-        match self {
-            Self::Success => 0,
-            Self::Failed => 1,
-            Self::Usage => 2,
-            Self::Configuration => 3,
-            Self::Credentials => 4,
-            Self::Unreachable => 5,
-            Self::Denied => 6,
-            Self::Unhealthy => 10,
-            Self::Cancelled => 130, // as a shell has it for SIGINT
-        }
+        self as u8
     }
 
     /// The exit code's description in the help.

@@ -1,7 +1,6 @@
 //! The cluster's configuration.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,12 +126,8 @@ impl PeerSecret {
     }
 }
 
-/// Without the bytes.
-impl fmt::Debug for PeerSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PeerSecret(..)")
-    }
-}
+// Without the bytes.
+tollgate_core::partial_debug!(PeerSecret, "PeerSecret(..)");
 
 /// An unknown or missing member name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

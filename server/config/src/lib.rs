@@ -20,6 +20,7 @@ pub mod environment;
 mod exposure;
 mod foreign_formats;
 mod listeners;
+mod macros;
 mod named_limits;
 mod placeholder;
 mod preflight;

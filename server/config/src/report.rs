@@ -110,11 +110,7 @@ impl SourceText {
     }
 }
 
-impl fmt::Debug for SourceText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SourceText(..)")
-    }
-}
+tollgate_core::partial_debug!(SourceText, "SourceText(..)");
 
 /// Everything that is wrong: at least one issue, by file and position.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -47,9 +47,5 @@ impl WebhookEvent {
         [Self::ThresholdReached, Self::WindowClosed, Self::RolloutEnded];
 }
 
-/// Omits the URL and the secrets.
-impl std::fmt::Debug for Webhook {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Webhook").field("name", &self.name).finish_non_exhaustive()
-    }
-}
+// Omits the URL and the secrets.
+tollgate_core::partial_debug!(Webhook { name, .. });

@@ -13,21 +13,16 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// Headers of an export.
 const HEADERS_MAX: usize = 64;
 
-/// A kind of telemetry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Signal {
-    Traces,
-    Metrics,
+tollgate_core::named_enum! {
+    /// A kind of telemetry.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(crate) enum Signal {
+        Traces = "traces",
+        Metrics = "metrics",
+    }
 }
 
 impl Signal {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Traces => "traces",
-            Self::Metrics => "metrics",
-        }
-    }
-
     const fn grpc_path(self) -> &'static str {
         match self {
             Self::Traces => "/opentelemetry.proto.collector.trace.v1.TraceService/Export",

@@ -13,12 +13,8 @@ pub struct IssuedKey {
     pub text: String,
 }
 
-/// Without the text.
-impl std::fmt::Debug for IssuedKey {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("IssuedKey").field("key", &self.key).finish_non_exhaustive()
-    }
-}
+// Without the text.
+tollgate_core::partial_debug!(IssuedKey { key, .. });
 
 /// An API key to create.
 #[derive(Clone, Debug, Default)]

@@ -7,6 +7,7 @@ use aws_lc_rs::digest::{Context, Digest, SHA256};
 use tollgate_auth::Issuer;
 use tollgate_auth::jwt::{RevocationKey, Revocations};
 use tollgate_config::LEEWAY_MAX;
+use tollgate_core::hex;
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
 use tollgate_proto::records::revocation::Subject as WireSubject;
@@ -87,7 +88,7 @@ impl Subject {
 impl RevocationRecord {
     /// A revocation that is not stored yet.
     pub fn new(issuer: String, subject: Subject, created: Wall, until: Option<Wall>) -> Self {
-        let id = format_id(subject.target().id(&issuer).as_ref());
+        let id = hex::encode(subject.target().id(&issuer).as_ref());
         Self { id, issuer, subject, created, until, scope: ProviderScope::default() }
     }
 
@@ -121,7 +122,7 @@ impl RevocationRecord {
     }
 
     fn from_row(row: Row<message::Revocation>) -> Option<Self> {
-        let id = format_id(row.id());
+        let id = hex::encode(row.id());
         let message::Revocation { issuer, subject, issued_before, created, until, scope } =
             row.value;
         let subject = match subject? {
@@ -145,10 +146,6 @@ impl RevocationRecord {
 /// Whether a record is a revocation for the issuer `none`.
 pub(super) fn is_scoped(record: &Record) -> bool {
     REVOCATIONS.decode(record).is_some_and(|row| row.value.issuer == Issuer::UNNAMED)
-}
-
-fn format_id(id: &[u8]) -> String {
-    id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn parse_id(id: &str) -> Option<Vec<u8>> {

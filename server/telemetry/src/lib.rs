@@ -4,7 +4,6 @@
 pub mod activity;
 pub mod catch_panic;
 pub mod events;
-mod ledger;
 pub mod metrics;
 mod sampler;
 pub mod statistics;

@@ -20,6 +20,7 @@ use metrics::{Counter, counter, gauge};
 use metrics_exporter_prometheus::PrometheusBuilder;
 pub use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_core::limit::OnUnavailable;
+use tollgate_core::replica::Totals;
 use tollgate_proto::rls::RateLimitResponse;
 use tollgate_proto::rls::rate_limit_response::Code;
 
@@ -53,7 +54,6 @@ pub use self::traffic::{
     EndpointGauges, RolloutGauges, count_verdict, rollout_requests, set_attached,
 };
 use crate::declare_metrics;
-use crate::ledger::Totals;
 
 /// This crate's metrics by topic.
 pub const TOPICS: [(&str, &[catalog::Metric]); 13] = [

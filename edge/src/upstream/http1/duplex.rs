@@ -8,9 +8,10 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use http::StatusCode;
-use http_body::{Body, Frame, SizeHint};
+use http_body::{Body, SizeHint};
 
 use super::{Http1Connection, Http1Error};
+use crate::response::PollFrame;
 use crate::upstream::early_response::EarlyResponse;
 use crate::upstream::pool::Pool;
 use crate::upstream::response_body::{BodyError, UpstreamBody};
@@ -73,10 +74,7 @@ impl Body for ReadHalf {
     type Data = Bytes;
     type Error = BodyError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<BodyError> {
         let mut shared = self.0.borrow_mut();
         shared.reader = Some(cx.waker().clone());
         let Some(connection) = &mut shared.connection else { return Poll::Ready(None) };

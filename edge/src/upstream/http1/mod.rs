@@ -12,13 +12,13 @@ mod repair;
 
 use std::future::poll_fn;
 use std::io;
+use std::mem;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
-use std::{fmt, mem};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use http::header::UPGRADE;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_body::{Body as _, Frame, SizeHint};
@@ -39,6 +39,7 @@ use super::tunnel::{UpgradeResponse, UpgradedStream};
 use super::{ReplayBody, RequestHead, UpstreamError};
 use crate::client_body::UploadError;
 use crate::framing::InterimSender;
+use crate::response::PollFrame;
 
 /// I/O timeouts during a request; reads allow longer than any response timeout.
 pub(super) const REQUEST_TIMEOUTS: IoTimeouts =
@@ -215,10 +216,7 @@ impl Http1Connection {
     }
 
     /// The next part of the response's body.
-    pub(super) fn poll_frame(
-        &mut self,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Http1Error>>> {
+    pub(super) fn poll_frame(&mut self, cx: &mut Context<'_>) -> PollFrame<Http1Error> {
         if self.body_error.is_some() {
             return Poll::Ready(self.body_error.take().map(Err));
         }
@@ -324,10 +322,4 @@ impl Http1Connection {
     }
 }
 
-impl fmt::Debug for Http1Connection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Http1Connection")
-            .field("was_reused", &self.was_reused)
-            .finish_non_exhaustive()
-    }
-}
+tollgate_core::partial_debug!(Http1Connection { was_reused, .. });

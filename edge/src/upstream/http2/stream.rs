@@ -9,10 +9,11 @@ use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::{Reason, SendStream};
 use http::{Request, Response};
-use http_body::{Body, Frame, SizeHint};
+use http_body::{Body, SizeHint};
 
 use super::StreamGuard;
 use crate::framing::{Http2Body, InterimSender, poll_window};
+use crate::response::PollFrame;
 use crate::upstream::early_response::EarlyResponse;
 use crate::upstream::http1::{INTERIM_MAX, MANY_INTERIM, ResponseError};
 use crate::upstream::{BodyError, ReplayBody, UpstreamBody};
@@ -133,10 +134,7 @@ impl Body for ResponseReader {
     type Data = Bytes;
     type Error = BodyError;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<BodyError> {
         let body = &mut self.get_mut().body;
         let error = match ready!(Pin::new(&mut *body).poll_frame(cx)) {
             Some(Ok(frame)) => return Poll::Ready(Some(Ok(frame))),

@@ -163,12 +163,8 @@ pub struct ImportEntry {
     pub of: CreateKeyRequest,
 }
 
-/// Omits the secret.
-impl std::fmt::Debug for ImportEntry {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ImportEntry").field("of", &self.of).finish_non_exhaustive()
-    }
-}
+// Omits the secret.
+tollgate_core::partial_debug!(ImportEntry { of, .. });
 
 impl From<RequestedStatus> for KeyStatus {
     fn from(status: RequestedStatus) -> Self {

@@ -386,9 +386,5 @@ pub struct DashboardLink {
     pub dry_run: bool,
 }
 
-/// Without the secret.
-impl std::fmt::Debug for DashboardLink {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("DashboardLink").field("role", &self.role).finish_non_exhaustive()
-    }
-}
+// Without the secret.
+tollgate_core::partial_debug!(DashboardLink { role, .. });

@@ -85,12 +85,8 @@ pub struct KeyIssued {
     pub dry_run: bool,
 }
 
-/// Without the secret.
-impl std::fmt::Debug for KeyIssued {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("KeyIssued").field("issued", &self.issued).finish_non_exhaustive()
-    }
-}
+// Without the secret.
+tollgate_core::partial_debug!(KeyIssued { issued, .. });
 
 /// The response of `PATCH /v1/keys/ID` and `DELETE /v1/keys/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -60,12 +60,8 @@ pub struct TokenCreated {
     pub dry_run: bool,
 }
 
-/// Without the secret.
-impl std::fmt::Debug for TokenCreated {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TokenCreated").field("made", &self.made).finish_non_exhaustive()
-    }
-}
+// Without the secret.
+tollgate_core::partial_debug!(TokenCreated { made, .. });
 
 /// The response of `DELETE /v1/tokens/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

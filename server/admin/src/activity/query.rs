@@ -8,37 +8,25 @@ use tollgate_telemetry::activity::{Api, SampleVerdict};
 use super::cursor::Cursor;
 use crate::error::ApiResult;
 
-/// A part of the answer. Nodes and edges are always in it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Topic {
-    Nodes,
-    Status,
-    Traffic,
-    Limits,
-    Top,
-    Counters,
-    Decisions,
-    Events,
-    Upstreams,
-    Rollouts,
-    Routes,
+tollgate_core::named_enum! {
+    /// A part of the answer. Nodes and edges are always in it.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub(crate) enum Topic {
+        Nodes = "nodes",
+        Status = "status",
+        Traffic = "traffic",
+        Limits = "limits",
+        Top = "top",
+        Counters = "counters",
+        Decisions = "decisions",
+        Events = "events",
+        Upstreams = "upstreams",
+        Rollouts = "rollouts",
+        Routes = "routes",
+    }
 }
 
 impl Topic {
-    pub(crate) const ALL: [(Self, &str); 11] = [
-        (Self::Nodes, "nodes"),
-        (Self::Status, "status"),
-        (Self::Traffic, "traffic"),
-        (Self::Limits, "limits"),
-        (Self::Top, "top"),
-        (Self::Counters, "counters"),
-        (Self::Decisions, "decisions"),
-        (Self::Events, "events"),
-        (Self::Upstreams, "upstreams"),
-        (Self::Rollouts, "rollouts"),
-        (Self::Routes, "routes"),
-    ];
-
     const DEFAULT: [Self; 3] = [Self::Traffic, Self::Top, Self::Counters];
 }
 
@@ -67,13 +55,13 @@ impl ActivityQuery {
     }
 
     pub(super) fn new(op: op::Activity) -> ApiResult<Self> {
-        let topics = list(op.show.as_deref(), &Topic::ALL);
+        let topics = list(op.show.as_deref(), &Topic::ALL, Topic::name);
         Ok(Self {
             topics: if topics.is_empty() { Topic::DEFAULT.to_vec() } else { topics },
             limit: op.limit.unwrap_or_default(),
             contains: op.contains.unwrap_or_default(),
-            verdicts: list(op.verdict.as_deref(), &SampleVerdict::ALL.map(|one| (one, one.name()))),
-            apis: list(op.api.as_deref(), &Api::ALL.map(|one| (one, one.name()))),
+            verdicts: list(op.verdict.as_deref(), &SampleVerdict::ALL, SampleVerdict::name),
+            apis: list(op.api.as_deref(), &Api::ALL, Api::name),
             after: Cursor::parse(&op.after.unwrap_or_default())?,
             rows: op.rows,
             keys: op.keys,
@@ -86,8 +74,8 @@ impl ActivityQuery {
 
     /// The query string, for other members.
     pub(super) fn to_text(&self) -> String {
-        let topics = Topic::ALL.iter().filter(|(topic, _)| self.shows(*topic));
-        let topics: Vec<_> = topics.map(|(_, name)| *name).collect();
+        let topics = Topic::ALL.iter().filter(|topic| self.shows(**topic));
+        let topics: Vec<_> = topics.map(|topic| topic.name()).collect();
         let verdicts: Vec<_> = self.verdicts.iter().map(|verdict| verdict.name()).collect();
         let apis: Vec<_> = self.apis.iter().map(|api| api.name()).collect();
         let Self { limit, contains, after, rows, keys, .. } = self;
@@ -103,9 +91,9 @@ impl ActivityQuery {
 }
 
 /// The values that a list with commas names, each once.
-fn list<T: Copy>(words: Option<&str>, known: &[(T, &str)]) -> Vec<T> {
+fn list<T: Copy>(words: Option<&str>, known: &[T], name: fn(T) -> &'static str) -> Vec<T> {
     let is_named = |name| words.unwrap_or_default().split(',').any(|word| word == name);
-    known.iter().filter(|(_, name)| is_named(*name)).map(|(value, _)| *value).collect()
+    known.iter().copied().filter(|value| is_named(name(*value))).collect()
 }
 
 #[cfg(test)]
@@ -122,7 +110,7 @@ mod tests {
             Kind::AnyOf(words) => Some(BTreeSet::from_iter(words.iter().copied())),
             _ => None,
         });
-        let topics = Topic::ALL.map(|(_, name)| name);
+        let topics = Topic::ALL.map(Topic::name);
         let verdicts = SampleVerdict::ALL.map(SampleVerdict::name);
         assert_eq!(
             Vec::from_iter(lists),

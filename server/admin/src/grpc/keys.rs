@@ -23,7 +23,7 @@ pub(super) async fn list(
     let op = op::ListKeys {
         client: non_empty(message.client),
         contains: non_empty(message.contains),
-        status: status(message.status)?.map(|it| KeyStatus::from(it).as_str().to_owned()),
+        status: status(message.status)?.map(|it| KeyStatus::from(it).name().to_owned()),
         after: non_empty(message.page_token),
         limit,
     };

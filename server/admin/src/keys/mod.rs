@@ -41,7 +41,7 @@ impl Handle<op::ListKeys> for KeyHandler<'_> {
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
         let is_match = |key: &ApiKey| {
             client.as_ref().is_none_or(|client| *key.client == **client)
-                && status.as_ref().is_none_or(|status| key.status.as_str() == status)
+                && status.as_ref().is_none_or(|status| key.status.name() == status)
                 && contains
                     .as_ref()
                     .is_none_or(|part| has(&key.client, part) || has(&key.name, part))
@@ -244,7 +244,7 @@ fn audit_key(
 
 /// A key in an audit event: `active client=acme tier=pro plan=500/m`.
 fn describe(key: &ApiKey) -> String {
-    let mut text = format!("{} client={}", key.status.as_str(), quote(&key.client));
+    let mut text = format!("{} client={}", key.status.name(), quote(&key.client));
     let tier = key.tier.iter().map(|tier| ("tier", tier.to_string()));
     let lists = [("roles", &key.roles), ("scopes", &key.scopes)];
     let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
@@ -276,7 +276,7 @@ fn row(key: &ApiKey, now: Wall) -> KeyRow {
         roles: caller::texts(&key.roles),
         scopes: caller::texts(&key.scopes),
         limits: caller::rates(&key.overrides),
-        status: key.status.as_str().to_owned(),
+        status: key.status.name().to_owned(),
         created_at: rfc3339(key.created),
         expires_at: key.expires.map(rfc3339),
         is_expired: key.has_expired(now),

@@ -1,6 +1,5 @@
 //! Reads a token file and checks its permissions.
 
-use std::fmt;
 use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -23,11 +22,7 @@ pub(super) struct Token {
     pub(super) warning: Option<String>,
 }
 
-impl fmt::Debug for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Token")
-    }
-}
+tollgate_core::partial_debug!(Token, "Token");
 
 /// Reads a token.
 ///

@@ -108,13 +108,8 @@ impl KeyFile {
     }
 }
 
-/// Without the texts of keys.
-impl std::fmt::Debug for KeyFile {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { keys, notes, .. } = self;
-        f.debug_struct("KeyFile").field("keys", keys).field("notes", notes).finish_non_exhaustive()
-    }
-}
+// Without the texts of keys.
+tollgate_core::partial_debug!(KeyFile { keys, notes, .. });
 
 /// One key of a file.
 pub(crate) struct KeyEntry {

@@ -143,7 +143,7 @@ fn write_secret(files: &mut NewFiles, path: &Path) -> anyhow::Result<()> {
 pub(super) fn random_secret() -> anyhow::Result<String> {
     let mut secret = [0_u8; 32];
     getrandom::fill(&mut secret).context("cannot generate a random secret")?;
-    Ok(secret.map(|byte| format!("{byte:02x}")).concat())
+    Ok(tollgate_core::hex::encode(&secret))
 }
 
 /// A path as one argument of a command that the user can paste.

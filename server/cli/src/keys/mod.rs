@@ -165,24 +165,16 @@ struct KeyAttributes {
     expires: Option<Duration>,
 }
 
-/// The status of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Status {
-    /// Accepted
-    Active,
-    /// Rejected until resumed
-    Suspended,
-    /// Rejected permanently
-    Revoked,
-}
-
-impl Status {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Active => "active",
-            Self::Suspended => "suspended",
-            Self::Revoked => "revoked",
-        }
+tollgate_core::named_enum! {
+    /// The status of a key.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+    enum Status {
+        /// Accepted
+        Active = "active",
+        /// Rejected until resumed
+        Suspended = "suspended",
+        /// Rejected permanently
+        Revoked = "revoked",
     }
 }
 

@@ -1,6 +1,6 @@
 //! Decode errors: serde's messages reworded for configuration files, with their position.
 
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 use serde::de::{self, Expected, Unexpected};
 
@@ -14,7 +14,8 @@ use crate::spelling::foreign_keys::section_advice;
 use crate::suggest::did_you_mean;
 
 /// A decoding failure. Boxed, because serde returns it from everywhere.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .0.message)]
 pub(super) struct DecodeError(pub(super) Box<ErrorDetails>);
 
 /// A decoding error, with its position once that is known.
@@ -103,14 +104,6 @@ impl DecodeError {
         self
     }
 }
-
-impl Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.message)
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 impl de::Error for DecodeError {
     /// serde has no place for a fix, so the message has it after a semicolon.

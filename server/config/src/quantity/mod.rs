@@ -10,11 +10,12 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Serialize, Serializer, de};
 
 pub use self::key_quota::KeyQuotaText;
 pub(crate) use self::size_limit::SizeLimit;
 pub(crate) use self::window::WindowText;
+use crate::macros::visit_forms;
 use crate::report::excerpt;
 
 /// Units of a duration, longest first: the order in which they may follow each other.
@@ -207,23 +208,12 @@ impl Serialize for HumanDuration {
     }
 }
 
-impl<'de> Deserialize<'de> for HumanDuration {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    HumanDuration, deserialize_any, "a duration such as `15s`, `500ms`, `1m30s`, `1h` or `7d`";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = HumanDuration;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a duration such as `15s`, `500ms`, `1m30s`, `1h` or `7d`")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<HumanDuration, E> {
-                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
-                HumanDuration::parse(text).ok_or_else(invalid)
-            }
-        }
-        deserializer.deserialize_any(Visitor)
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<HumanDuration, E> {
+        let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+        HumanDuration::parse(text).ok_or_else(invalid)
     }
 }
 
@@ -236,32 +226,21 @@ impl Serialize for Timeout {
     }
 }
 
-impl<'de> Deserialize<'de> for Timeout {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    Timeout, deserialize_any, "a duration such as `15s` or `1m30s`, or `off`";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = Timeout;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a duration such as `15s` or `1m30s`, or `off`")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Timeout, E> {
-                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
-                if text == "off" {
-                    return Ok(Timeout::Off);
-                }
-                HumanDuration::parse(text).map(Timeout::After).ok_or_else(invalid)
-            }
-
-            /// YAML 1.1 tools such as Helm turn `off` into `false`.
-            fn visit_bool<E: de::Error>(self, is_on: bool) -> Result<Timeout, E> {
-                let invalid = || E::invalid_value(de::Unexpected::Bool(is_on), &self);
-                if is_on { Err(invalid()) } else { Ok(Timeout::Off) }
-            }
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Timeout, E> {
+        let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+        if text == "off" {
+            return Ok(Timeout::Off);
         }
-        deserializer.deserialize_any(Visitor)
+        HumanDuration::parse(text).map(Timeout::After).ok_or_else(invalid)
+    }
+
+    /// YAML 1.1 tools such as Helm turn `off` into `false`.
+    fn visit_bool<E: de::Error>(self, is_on: bool) -> Result<Timeout, E> {
+        let invalid = || E::invalid_value(de::Unexpected::Bool(is_on), &self);
+        if is_on { Err(invalid()) } else { Ok(Timeout::Off) }
     }
 }
 
@@ -271,22 +250,11 @@ impl Serialize for Rate {
     }
 }
 
-impl<'de> Deserialize<'de> for Rate {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    Rate, deserialize_any, "a rate such as `10/s`, `600/min` or `100/15s`";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = Rate;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a rate such as `10/s`, `600/min` or `100/15s`")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Rate, E> {
-                text.parse().map_err(E::custom)
-            }
-        }
-        deserializer.deserialize_any(Visitor)
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Rate, E> {
+        text.parse().map_err(E::custom)
     }
 }
 
@@ -300,27 +268,16 @@ impl Serialize for ByteSize {
     }
 }
 
-impl<'de> Deserialize<'de> for ByteSize {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    ByteSize, deserialize_any, "a size such as `65536`, `64KiB`, `10MiB` or `10MB`";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = ByteSize;
+    fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<ByteSize, E> {
+        Ok(ByteSize(bytes))
+    }
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a size such as `65536`, `64KiB`, `10MiB` or `10MB`")
-            }
-
-            fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<ByteSize, E> {
-                Ok(ByteSize(bytes))
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<ByteSize, E> {
-                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
-                ByteSize::parse(text).ok_or_else(invalid)
-            }
-        }
-        deserializer.deserialize_any(Visitor)
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<ByteSize, E> {
+        let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+        ByteSize::parse(text).ok_or_else(invalid)
     }
 }
 

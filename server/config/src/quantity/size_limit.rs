@@ -1,10 +1,9 @@
 //! A maximum size that can be `off`.
 
-use std::fmt;
-
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Serialize, Serializer, de};
 
 use super::ByteSize;
+use crate::macros::visit_forms;
 
 /// A number of bytes, or `off`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,36 +21,24 @@ impl Serialize for SizeLimit {
     }
 }
 
-impl<'de> Deserialize<'de> for SizeLimit {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    SizeLimit, deserialize_any, "a size such as `65536`, `64KiB`, `10MiB` or `10MB`, or `off`";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = SizeLimit;
+    fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<SizeLimit, E> {
+        Ok(SizeLimit::Bytes(bytes))
+    }
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a size such as `65536`, `64KiB`, `10MiB` or `10MB`, or `off`")
-            }
-
-            fn visit_u64<E: de::Error>(self, bytes: u64) -> Result<SizeLimit, E> {
-                Ok(SizeLimit::Bytes(bytes))
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<SizeLimit, E> {
-                match ByteSize::parse(text) {
-                    Some(ByteSize(bytes)) => Ok(SizeLimit::Bytes(bytes)),
-                    None if text == "off" => Ok(SizeLimit::Off),
-                    None => Err(E::invalid_value(de::Unexpected::Str(text), &self)),
-                }
-            }
-
-            /// YAML 1.1 tools such as Helm turn `off` into `false`.
-            fn visit_bool<E: de::Error>(self, is_on: bool) -> Result<SizeLimit, E> {
-                let invalid = || E::invalid_value(de::Unexpected::Bool(is_on), &self);
-                if is_on { Err(invalid()) } else { Ok(SizeLimit::Off) }
-            }
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<SizeLimit, E> {
+        match ByteSize::parse(text) {
+            Some(ByteSize(bytes)) => Ok(SizeLimit::Bytes(bytes)),
+            None if text == "off" => Ok(SizeLimit::Off),
+            None => Err(E::invalid_value(de::Unexpected::Str(text), &self)),
         }
+    }
 
-        deserializer.deserialize_any(Visitor)
+    /// YAML 1.1 tools such as Helm turn `off` into `false`.
+    fn visit_bool<E: de::Error>(self, is_on: bool) -> Result<SizeLimit, E> {
+        let invalid = || E::invalid_value(de::Unexpected::Bool(is_on), &self);
+        if is_on { Err(invalid()) } else { Ok(SizeLimit::Off) }
     }
 }

@@ -1,11 +1,10 @@
 //! A limit's window as text: a length, a unit of the calendar, or `never`.
 
-use std::fmt;
-
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Serialize, Serializer, de};
 use tollgate_core::limit::Window;
 
 use super::HumanDuration;
+use crate::macros::visit_forms;
 
 /// The value of `window`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,23 +23,13 @@ impl Serialize for WindowText {
     }
 }
 
-impl<'de> Deserialize<'de> for WindowText {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    WindowText, deserialize_str,
+    "a duration such as `15s` or `1h`, or `day`, `week`, `month`, `year` or `never`";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = WindowText;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a duration such as `15s` or `1h`, or `day`, `week`, `month`, `year` or `never`")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<WindowText, E> {
-                let length = || HumanDuration::parse(text).map(WindowText::Length);
-                let window = Window::from_name(text).map(WindowText::Named).or_else(length);
-                window.ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
-            }
-        }
-        deserializer.deserialize_str(Visitor)
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<WindowText, E> {
+        let length = || HumanDuration::parse(text).map(WindowText::Length);
+        let window = Window::from_name(text).map(WindowText::Named).or_else(length);
+        window.ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
     }
 }

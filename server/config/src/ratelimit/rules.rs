@@ -146,8 +146,7 @@ impl FileParser<'_> {
         }
         let path: Arc<str> = format!("{parent}.{text}").into();
         if key.is_empty() {
-            let position = node.entry("key").map_or(node.position, |(position, _)| position);
-            self.report(position, &key_path.key("key"), "descriptor has empty key");
+            self.report_entry(node, key_path, "key", "descriptor has empty key");
         } else if self.diagnostics.conflicts.is_none() && rules.contains(&text) {
             self.report(node.position, key_path, duplicate_key(&path));
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::RawStickyCookie;
 use super::bounded::{Bounded, DAY, Integer, MINUTE, Millis};
 use super::traffic::{RawBreaker, RawFallback, RawMirror, RawVersion};
+use crate::macros::section;
 use crate::quantity::{SizeLimit, Timeout};
 
 const DEFAULT_BODY_BYTES: u64 = 10 << 20;
@@ -15,108 +16,90 @@ pub(crate) const REDIRECTS: [u64; 5] = [301, 302, 303, 307, 308];
 /// The status of a final response.
 pub(crate) type Status = Integer<200, 599>;
 
-/// Forwarding to an upstream.
-#[derive(Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawForward {
-    /// Name of an entry in `upstreams`. Set either this key or `split`. Default: none.
-    pub(crate) service: String,
-    /// Upstreams that share the route's requests by weight: `[{service: shop, weight: 95},
-    /// {service: shop-next, weight: 5}]`. Default: none. Range: at most {VERSIONS_MAX} entries.
-    pub(crate) split: Vec<RawVersion>,
-    /// Value that keeps a client on one version in a split or rollout: `user`, `client`,
-    /// `header:NAME`, `cookie:NAME`, `address` or `none`. Default: `user`.
-    ///
-    /// `user` falls back to the client ID, and `client` to the user. Requests without the value use
-    /// the client address (IPv6 by /64). `none` picks a version at random for each request.
-    ///
-    /// The version follows from a hash of the value, so all edges agree. A client
-    /// keeps its version while that version's share grows.
-    pub(crate) sticky: String,
-    /// Cookie that the edge sets to keep a browser on one version. It replaces `sticky`. `{}` uses
-    /// the defaults. Default: none.
-    pub(crate) sticky_cookie: Option<RawStickyCookie>,
-    /// Leaves an upstream out of `split` while none of its endpoints is healthy, or its
-    /// `circuit_breaker` here is open. Default: false.
-    ///
-    /// Only that upstream's clients move, and they return with it. An upstream with weight 0 gets
-    /// none of them. If all upstreams are unhealthy, the weights apply.
-    pub(crate) skip_unhealthy: bool,
-    /// Sends copies of requests to another upstream and discards its responses. `mirror: next` is
-    /// short for `mirror: {service: next}`. Default: none.
-    ///
-    /// See `docs/canary.md#mirror-requests`.
-    pub(crate) mirror: Option<RawMirror>,
-    /// Circuit breaker for this route, in addition to the endpoints' breakers. `{}` uses the
-    /// defaults. Default: none.
-    ///
-    /// Responses that break off count only towards `error_percent` here.
-    pub(crate) circuit_breaker: Option<RawBreaker>,
-    /// Replaces the 502 or 503 when no endpoint can take the request. Set either `service` or
-    /// `direct_response`. Default: none.
-    ///
-    /// It applies if the breakers are open, `max_requests` is reached, or no endpoint passes its
-    /// health checks or accepts a connection. It never applies to WebSocket requests, or to a
-    /// request that an endpoint may have processed.
-    pub(crate) fallback: Option<RawFallback>,
-    /// Path and query sent to the upstream, such as `/orders?user_id=:id`. `:NAME` and a trailing
-    /// `*` insert the parts captured by `match.path`. Default: the normalized request path.
-    ///
-    /// For example, with `match.path: /foo/*`, the value `/xyz/*` rewrites `/foo/bar` to
-    /// `/xyz/bar`. A removed prefix is sent in `X-Forwarded-Prefix`.
-    ///
-    /// A parameter must fill a whole segment or query value. The client's query parameters are
-    /// kept, except those that this key sets, in any spelling. A request whose new path would be
-    /// ambiguous gets 400 (`target`).
-    pub(crate) path: String,
-    /// Undoes `path` and `host` in the response's `Location`, `Content-Location`, `Refresh` and
-    /// `Set-Cookie`. Default: false.
-    ///
-    /// See `docs/edge.md#redirects-and-cookies`.
-    pub(crate) reverse_rewrite: bool,
-    /// Method sent to the upstream, in upper case. Default: the client's method.
-    pub(crate) method: String,
-    /// `Host` header sent to the upstream. Default: the upstream's `host`, or else the client's.
-    pub(crate) host: String,
-    /// Maximum size of a request body, or `off`. Larger requests get 413. Default: 10MiB.
-    ///
-    /// Without this key, the default applies to each message of a gRPC call to HTTP/2 upstreams. A
-    /// size that you write applies to the whole call. A body that limits read can have 128 MiB at
-    /// most.
-    pub(crate) max_body_size: Bounded<SizeLimit, 0, { 1 << 40 }, DEFAULT_BODY_BYTES>,
-    /// Protocols beside WebSocket to which a request may switch with `Upgrade`, such as `SPDY/3.1`
-    /// for `kubectl exec`. Default: none. Range: at most {UPGRADES_MAX} entries.
-    ///
-    /// They need `protocol: http1`, and the request's body can have 64 KiB. The edge checks only
-    /// that request, so protocols for further HTTP requests, such as `h2c`, cannot be listed.
-    pub(crate) upgrades: Vec<String>,
-    /// Replaces the upstream's `timeout` and `per_try_timeout`. 0s keeps the upstream's values.
-    /// `off` disables both, for long polling and event streams. Default: 0s.
-    ///
-    /// The timeouts for connecting and for slow clients still apply.
-    pub(crate) timeout: Bounded<Timeout, 0, { 10 * MINUTE }>,
-}
-
-impl Default for RawForward {
-    fn default() -> Self {
-        Self {
-            service: String::new(),
-            split: Vec::new(),
-            sticky: "user".to_owned(),
-            sticky_cookie: None,
-            skip_unhealthy: false,
-            mirror: None,
-            circuit_breaker: None,
-            fallback: None,
-            path: String::new(),
-            reverse_rewrite: false,
-            method: String::new(),
-            host: String::new(),
-            max_body_size: Bounded::default(),
-            upgrades: Vec::new(),
-            timeout: Bounded::default(),
-        }
+section! {
+    /// Forwarding to an upstream.
+    #[derive(Serialize)]
+    #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawForward {
+        /// Name of an entry in `upstreams`. Set either this key or `split`. Default: none.
+        pub(crate) service: String,
+        /// Upstreams that share the route's requests by weight: `[{service: shop, weight: 95},
+        /// {service: shop-next, weight: 5}]`. Default: none. Range: at most {VERSIONS_MAX} entries.
+        pub(crate) split: Vec<RawVersion>,
+        /// Value that keeps a client on one version in a split or rollout: `user`, `client`,
+        /// `header:NAME`, `cookie:NAME`, `address` or `none`. Default: `user`.
+        ///
+        /// `user` falls back to the client ID, and `client` to the user. Requests without the value
+        /// use the client address (IPv6 by /64). `none` picks a version at random for each request.
+        ///
+        /// The version follows from a hash of the value, so all edges agree. A client
+        /// keeps its version while that version's share grows.
+        pub(crate) sticky: String = "user".to_owned(),
+        /// Cookie that the edge sets to keep a browser on one version. It replaces `sticky`. `{}`
+        /// uses the defaults. Default: none.
+        pub(crate) sticky_cookie: Option<RawStickyCookie>,
+        /// Leaves an upstream out of `split` while none of its endpoints is healthy, or its
+        /// `circuit_breaker` here is open. Default: false.
+        ///
+        /// Only that upstream's clients move, and they return with it. An upstream with weight 0
+        /// gets none of them. If all upstreams are unhealthy, the weights apply.
+        pub(crate) skip_unhealthy: bool,
+        /// Sends copies of requests to another upstream and discards its responses. `mirror: next`
+        /// is short for `mirror: {service: next}`. Default: none.
+        ///
+        /// See `docs/canary.md#mirror-requests`.
+        pub(crate) mirror: Option<RawMirror>,
+        /// Circuit breaker for this route, in addition to the endpoints' breakers. `{}` uses the
+        /// defaults. Default: none.
+        ///
+        /// Responses that break off count only towards `error_percent` here.
+        pub(crate) circuit_breaker: Option<RawBreaker>,
+        /// Replaces the 502 or 503 when no endpoint can take the request. Set either `service` or
+        /// `direct_response`. Default: none.
+        ///
+        /// It applies if the breakers are open, `max_requests` is reached, or no endpoint passes
+        /// its health checks or accepts a connection. It never applies to WebSocket requests, or to
+        /// a request that an endpoint may have processed.
+        pub(crate) fallback: Option<RawFallback>,
+        /// Path and query sent to the upstream, such as `/orders?user_id=:id`. `:NAME` and a
+        /// trailing `*` insert the parts captured by `match.path`. Default: the normalized request
+        /// path.
+        ///
+        /// For example, with `match.path: /foo/*`, the value `/xyz/*` rewrites `/foo/bar` to
+        /// `/xyz/bar`. A removed prefix is sent in `X-Forwarded-Prefix`.
+        ///
+        /// A parameter must fill a whole segment or query value. The client's query parameters are
+        /// kept, except those that this key sets, in any spelling. A request whose new path would
+        /// be ambiguous gets 400 (`target`).
+        pub(crate) path: String,
+        /// Undoes `path` and `host` in the response's `Location`, `Content-Location`, `Refresh` and
+        /// `Set-Cookie`. Default: false.
+        ///
+        /// See `docs/edge.md#redirects-and-cookies`.
+        pub(crate) reverse_rewrite: bool,
+        /// Method sent to the upstream, in upper case. Default: the client's method.
+        pub(crate) method: String,
+        /// `Host` header sent to the upstream. Default: the upstream's `host`, or else the
+        /// client's.
+        pub(crate) host: String,
+        /// Maximum size of a request body, or `off`. Larger requests get 413. Default: 10MiB.
+        ///
+        /// Without this key, the default applies to each message of a gRPC call to HTTP/2
+        /// upstreams. A size that you write applies to the whole call. A body that limits read can
+        /// have 128 MiB at most.
+        pub(crate) max_body_size: Bounded<SizeLimit, 0, { 1 << 40 }, DEFAULT_BODY_BYTES>,
+        /// Protocols beside WebSocket to which a request may switch with `Upgrade`, such as
+        /// `SPDY/3.1` for `kubectl exec`. Default: none. Range: at most {UPGRADES_MAX} entries.
+        ///
+        /// They need `protocol: http1`, and the request's body can have 64 KiB. The edge checks
+        /// only that request, so protocols for further HTTP requests, such as `h2c`, cannot be
+        /// listed.
+        pub(crate) upgrades: Vec<String>,
+        /// Replaces the upstream's `timeout` and `per_try_timeout`. 0s keeps the upstream's values.
+        /// `off` disables both, for long polling and event streams. Default: 0s.
+        ///
+        /// The timeouts for connecting and for slow clients still apply.
+        pub(crate) timeout: Bounded<Timeout, 0, { 10 * MINUTE }>,
     }
 }
 
@@ -130,28 +113,21 @@ impl RawForward {
     }
 }
 
-/// A redirect.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawRedirect {
-    /// Target scheme: `http` or `https`. Default: the request's scheme.
-    pub(crate) scheme: String,
-    /// Target host, without a port. Default: the request's host.
-    pub(crate) host: String,
-    /// Target port. 0 keeps the request's port, or selects the standard port if `scheme` is set.
-    /// Default: 0. Range: 0 to 65535.
-    pub(crate) port: u16,
-    /// Target path, with the syntax of `upstream.path`. Default: the request's path.
-    pub(crate) path: String,
-    /// Status code: 301, 302, 303, 307 or 308. Default: 302.
-    pub(crate) status: u64,
-}
-
-impl Default for RawRedirect {
-    fn default() -> Self {
-        let empty = String::new;
-        Self { scheme: empty(), host: empty(), port: 0, path: empty(), status: 302 }
+section! {
+    /// A redirect.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawRedirect {
+        /// Target scheme: `http` or `https`. Default: the request's scheme.
+        pub(crate) scheme: String,
+        /// Target host, without a port. Default: the request's host.
+        pub(crate) host: String,
+        /// Target port. 0 keeps the request's port, or selects the standard port if `scheme` is
+        /// set. Default: 0. Range: 0 to 65535.
+        pub(crate) port: u16,
+        /// Target path, with the syntax of `upstream.path`. Default: the request's path.
+        pub(crate) path: String,
+        /// Status code: 301, 302, 303, 307 or 308. Default: 302.
+        pub(crate) status: u64 = 302,
     }
 }
 

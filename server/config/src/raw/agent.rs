@@ -1,99 +1,71 @@
 //! The raw `agent` section.
 
-use serde::Deserialize;
-
-use super::bounded::{Bounded, DAY, Millis, SECOND};
+use super::bounded::{DAY, Millis, SECOND};
 use super::{OFF, RawForwardAuth, RawUpstreamTls};
+use crate::macros::section;
 
-/// Settings of the sidecar, `tollgate agent`.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawAgent {
-    /// gRPC listeners of the nodes, as `HOST:PORT`. An agent needs at least one. Default: none.
-    /// Range: at most {ENDPOINTS_MAX} entries.
-    ///
-    /// An entry can contain `${env:NAME}` and `${file:PATH}`.
-    ///
-    /// The agent uses one of the nearest nodes at a time. It switches if that node drains, does not
-    /// respond or has lost its cluster.
-    pub(crate) nodes: Vec<String>,
-    /// TLS to the nodes. `{}` verifies them with the system's CAs. Without this section, the agent
-    /// uses plaintext. Default: none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "RawUpstreamTls"))]
-    pub(crate) tls: Option<RawUpstreamTls>,
-    /// Admin token with the permission `agent`, as `${file:PATH}` or `${env:NAME}`. Default: none.
-    ///
-    /// Without it, `listeners.grpc.permissions` on the nodes must include `agent`.
-    pub(crate) token: String,
-    /// Loopback address and port on which the agent serves the rate-limit service, `ext_authz` and
-    /// the decision API over gRPC. Default: `127.0.0.1:8081`.
-    pub(crate) address: String,
-    /// Path of a Unix socket (mode 0660) that replaces `address`, relative to this file. Default:
-    /// none. Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
-    pub(crate) socket: String,
-    /// The agent's HTTP listener, for the JSON API and forward auth.
-    pub(crate) http: RawAgentHttp,
-    /// The agent's admin listener, for probes, metrics and status.
-    ///
-    /// It rejects commands about counters, API keys and the cluster. Run those against a node.
-    pub(crate) admin: RawAgentAdmin,
-    /// Lets the agent's callers lease parts of its leases. Default: false.
-    pub(crate) grant_leases: bool,
-    /// Time for which the agent accepts cached API keys without contact to a node. 0s disables the
-    /// limit. Default: 2s.
-    ///
-    /// After that time, requests with API keys get 503. On an agent, this key replaces
-    /// `authorization.max_staleness`.
-    pub(crate) max_staleness: Millis<0, DAY, { 2 * SECOND }>,
-}
-
-/// The agent's HTTP listener.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawAgentHttp {
-    /// Loopback address and port. `off` disables the listener. Default: `off`.
-    pub(crate) address: String,
-    /// Authorization over HTTP for nginx, Traefik, Caddy, HAProxy and Envoy.
-    pub(crate) forward_auth: RawForwardAuth,
-}
-
-/// The agent's admin listener.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawAgentAdmin {
-    /// IP address and port. Default: `127.0.0.1:6070`.
-    pub(crate) address: String,
-}
-
-impl Default for RawAgent {
-    fn default() -> Self {
-        Self {
-            nodes: Vec::new(),
-            tls: None,
-            token: String::new(),
-            address: "127.0.0.1:8081".to_owned(),
-            socket: String::new(),
-            http: RawAgentHttp::default(),
-            admin: RawAgentAdmin::default(),
-            grant_leases: false,
-            max_staleness: Bounded::default(),
-        }
+section! {
+    /// Settings of the sidecar, `tollgate agent`.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawAgent {
+        /// gRPC listeners of the nodes, as `HOST:PORT`. An agent needs at least one. Default: none.
+        /// Range: at most {ENDPOINTS_MAX} entries.
+        ///
+        /// An entry can contain `${env:NAME}` and `${file:PATH}`.
+        ///
+        /// The agent uses one of the nearest nodes at a time. It switches if that node drains, does
+        /// not respond or has lost its cluster.
+        pub(crate) nodes: Vec<String>,
+        /// TLS to the nodes. `{}` verifies them with the system's CAs. Without this section, the
+        /// agent uses plaintext. Default: none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schemars(with = "RawUpstreamTls"))]
+        pub(crate) tls: Option<RawUpstreamTls>,
+        /// Admin token with the permission `agent`, as `${file:PATH}` or `${env:NAME}`. Default:
+        /// none.
+        ///
+        /// Without it, `listeners.grpc.permissions` on the nodes must include `agent`.
+        pub(crate) token: String,
+        /// Loopback address and port on which the agent serves the rate-limit service, `ext_authz`
+        /// and the decision API over gRPC. Default: `127.0.0.1:8081`.
+        pub(crate) address: String = "127.0.0.1:8081".to_owned(),
+        /// Path of a Unix socket (mode 0660) that replaces `address`, relative to this file.
+        /// Default: none. Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
+        pub(crate) socket: String,
+        /// The agent's HTTP listener, for the JSON API and forward auth.
+        pub(crate) http: RawAgentHttp,
+        /// The agent's admin listener, for probes, metrics and status.
+        ///
+        /// It rejects commands about counters, API keys and the cluster. Run those against a node.
+        pub(crate) admin: RawAgentAdmin,
+        /// Lets the agent's callers lease parts of its leases. Default: false.
+        pub(crate) grant_leases: bool,
+        /// Time for which the agent accepts cached API keys without contact to a node. 0s disables
+        /// the limit. Default: 2s.
+        ///
+        /// After that time, requests with API keys get 503. On an agent, this key replaces
+        /// `authorization.max_staleness`.
+        pub(crate) max_staleness: Millis<0, DAY, { 2 * SECOND }>,
     }
 }
 
-impl Default for RawAgentHttp {
-    fn default() -> Self {
+section! {
+    /// The agent's HTTP listener.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawAgentHttp {
+        /// Loopback address and port. `off` disables the listener. Default: `off`.
         // A sidecar shares its ports with a service, which may use any default.
-        Self { address: OFF.to_owned(), forward_auth: RawForwardAuth::default() }
+        pub(crate) address: String = OFF.to_owned(),
+        /// Authorization over HTTP for nginx, Traefik, Caddy, HAProxy and Envoy.
+        pub(crate) forward_auth: RawForwardAuth,
     }
 }
 
-impl Default for RawAgentAdmin {
-    fn default() -> Self {
-        Self { address: "127.0.0.1:6070".to_owned() }
+section! {
+    /// The agent's admin listener.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawAgentAdmin {
+        /// IP address and port. Default: `127.0.0.1:6070`.
+        pub(crate) address: String = "127.0.0.1:6070".to_owned(),
     }
 }

@@ -5,163 +5,135 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::bounded::{Bounded, DAY, Millis, SECOND};
+use super::bounded::{DAY, Millis, SECOND};
+use crate::macros::section;
 use crate::quantity::Rate;
 
 pub(crate) const WRONG_KEYS_WINDOW: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(24 * 60 * 60));
 
-/// Settings that apply to all routes.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawAuthorization {
-    /// Identity headers sent to upstreams, each mapped to its source. Clients cannot set these
-    /// headers. Default: `{x-user-id: identity.user, x-user-email: identity.email, x-user-role:
-    /// identity.roles, x-client-id: identity.client, x-client-tier: identity.tier}`.
-    ///
-    /// A source is `identity.user`, `identity.email`, `identity.roles`, `identity.client`,
-    /// `identity.tier`, `identity.provider`, `identity.scopes`, `identity.key_id`,
-    /// `identity.certificate` (or its `.name`, `.subject` or `.fingerprint`), or a claim such
-    /// as `claims.org.id` or `claims["https://example.com/roles"]`. Characters outside printable
-    /// ASCII are percent-encoded. A header whose value exceeds 4096 bytes is omitted.
-    pub(crate) headers: BTreeMap<String, String>,
-    /// Additional headers that clients cannot send to upstreams. A trailing `*` matches any suffix.
-    /// Default: `[x-auth-*]`.
-    ///
-    /// Spellings such as `X-Auth-Id`, `x_auth_id` and `X.Auth-Id` count as the same name. A
-    /// wildcard does not cover headers from which a provider reads credentials.
-    pub(crate) reserved_headers: Vec<String>,
-    /// Ambiguous path forms to allow and forward unchanged. List one only if your upstreams
-    /// interpret it as Tollgate does. Default: none.
-    ///
-    /// Requests with an unlisted form get 400, except that the edge merges `//` and resolves `..`.
-    /// Except for `encoded_slash` and `semicolon`, policies must allow every interpretation of the
-    /// path. A route can allow further forms.
-    pub(crate) allow_path_forms: Vec<RawPathTolerance>,
-    /// Whether all upstreams tell `/Admin` from `/admin`. Otherwise a request must also pass the
-    /// guards of a route that it matches but for letter case. Default: false.
-    ///
-    /// See `docs/routes.md#other-spellings`.
-    pub(crate) case_sensitive: bool,
-    /// Whether an upstream may read `/admin.json` as `/admin`, as Rails does. Such a request must
-    /// then pass the guards of both routes. Default: false.
-    ///
-    /// If the key is absent and a suffix would evade a guard, `tollgate check` warns.
-    pub(crate) path_suffixes: bool,
-    /// Whether an upstream may take a `POST`'s method from the form field `_method`, as Rails does.
-    /// The request must then pass the guards of that method too. Default: false.
-    ///
-    /// If the key is absent and the field would evade a guard, `tollgate check` warns.
-    pub(crate) form_methods: bool,
-    /// Named limits charged for every request, before routing and authentication. They cannot read
-    /// the identity, the route, path parameters or the body. Default: none. Range: at most
-    /// {ROUTE_LIMITS_MAX} entries.
-    pub(crate) limits: Vec<String>,
-    /// Named limits charged for each invalid credential. They can read the same values as `limits`.
-    /// Default: none. Range: at most {ROUTE_LIMITS_MAX} entries.
-    ///
-    /// A client that reaches one is rejected even with a valid credential. Many clients can share
-    /// an address, so set these limits generously. Concurrent requests can each get one extra
-    /// attempt.
-    pub(crate) failed_limits: Vec<String>,
-    /// Client addresses and networks that no limit of a route or of this section counts. Blocks
-    /// still apply. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
-    pub(crate) exempt: Vec<String>,
-    /// Creation, storage and brute-force protection of API keys.
-    pub(crate) api_keys: RawApiKeys,
-    /// Time without contact to the cluster after which a node rejects API keys and admin tokens
-    /// with 503. 0s disables the check. Default: 10s.
-    ///
-    /// JWTs are rejected only if their provider has `strict_revocation`. The admin socket keeps
-    /// working.
-    pub(crate) max_staleness: Millis<0, DAY, { 10 * SECOND }>,
-    /// Revoked JWTs. Each entry has `issuer` and either `id`, or `user` and `issued_before`.
-    /// Default: none. Range: at most {REVOCATIONS_MAX} entries.
-    ///
-    /// `tollgate revocations create` does the same without a configuration change.
-    pub(crate) revoked: Vec<RawRevocation>,
-    /// Handling of requests from a standalone edge whose version of the route this node does not
-    /// have. Default: `reject`.
-    ///
-    /// The node logs `route_mismatch` and counts these requests in
-    /// `tollgate_route_mismatches_total`. The setting also applies to an agent's route with a limit
-    /// that this node does not have.
-    pub(crate) on_route_mismatch: RawRouteMismatch,
-    /// Decisions that are logged as the event `decision`, with their ID and reason. Credentials and
-    /// queries are never logged. Default: `denied`.
-    ///
-    /// With `denied`, one address or IPv6 /64 gets at most 50 lines per second. The field
-    /// `suppressed` counts omitted lines.
-    pub(crate) log: RawDecisionLog,
-}
+const DEFAULT_HEADERS: [(&str, &str); 5] = [
+    ("x-user-id", "identity.user"),
+    ("x-user-email", "identity.email"),
+    ("x-user-role", "identity.roles"),
+    ("x-client-id", "identity.client"),
+    ("x-client-tier", "identity.tier"),
+];
 
-impl Default for RawAuthorization {
-    fn default() -> Self {
-        let headers = [
-            ("x-user-id", "identity.user"),
-            ("x-user-email", "identity.email"),
-            ("x-user-role", "identity.roles"),
-            ("x-client-id", "identity.client"),
-            ("x-client-tier", "identity.tier"),
-        ];
-        Self {
-            headers: headers.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            reserved_headers: vec!["x-auth-*".to_owned()],
-            allow_path_forms: Vec::new(),
-            case_sensitive: false,
-            path_suffixes: false,
-            form_methods: false,
-            limits: Vec::new(),
-            failed_limits: Vec::new(),
-            exempt: Vec::new(),
-            api_keys: RawApiKeys::default(),
-            max_staleness: Bounded::default(),
-            revoked: Vec::new(),
-            on_route_mismatch: RawRouteMismatch::default(),
-            log: RawDecisionLog::default(),
-        }
+section! {
+    /// Settings that apply to all routes.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawAuthorization {
+        /// Identity headers sent to upstreams, each mapped to its source. Clients cannot set these
+        /// headers. Default: `{x-user-id: identity.user, x-user-email: identity.email, x-user-role:
+        /// identity.roles, x-client-id: identity.client, x-client-tier: identity.tier}`.
+        ///
+        /// A source is `identity.user`, `identity.email`, `identity.roles`, `identity.client`,
+        /// `identity.tier`, `identity.provider`, `identity.scopes`, `identity.key_id`,
+        /// `identity.certificate` (or its `.name`, `.subject` or `.fingerprint`), or a claim such
+        /// as `claims.org.id` or `claims["https://example.com/roles"]`. Characters outside
+        /// printable ASCII are percent-encoded. A header whose value exceeds 4096 bytes is omitted.
+        pub(crate) headers: BTreeMap<String, String> =
+            DEFAULT_HEADERS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        /// Additional headers that clients cannot send to upstreams. A trailing `*` matches any
+        /// suffix. Default: `[x-auth-*]`.
+        ///
+        /// Spellings such as `X-Auth-Id`, `x_auth_id` and `X.Auth-Id` count as the same name. A
+        /// wildcard does not cover headers from which a provider reads credentials.
+        pub(crate) reserved_headers: Vec<String> = vec!["x-auth-*".to_owned()],
+        /// Ambiguous path forms to allow and forward unchanged. List one only if your upstreams
+        /// interpret it as Tollgate does. Default: none.
+        ///
+        /// Requests with an unlisted form get 400, except that the edge merges `//` and resolves
+        /// `..`. Except for `encoded_slash` and `semicolon`, policies must allow every
+        /// interpretation of the path. A route can allow further forms.
+        pub(crate) allow_path_forms: Vec<RawPathTolerance>,
+        /// Whether all upstreams tell `/Admin` from `/admin`. Otherwise a request must also pass
+        /// the guards of a route that it matches but for letter case. Default: false.
+        ///
+        /// See `docs/routes.md#other-spellings`.
+        pub(crate) case_sensitive: bool,
+        /// Whether an upstream may read `/admin.json` as `/admin`, as Rails does. Such a request
+        /// must then pass the guards of both routes. Default: false.
+        ///
+        /// If the key is absent and a suffix would evade a guard, `tollgate check` warns.
+        pub(crate) path_suffixes: bool,
+        /// Whether an upstream may take a `POST`'s method from the form field `_method`, as Rails
+        /// does. The request must then pass the guards of that method too. Default: false.
+        ///
+        /// If the key is absent and the field would evade a guard, `tollgate check` warns.
+        pub(crate) form_methods: bool,
+        /// Named limits charged for every request, before routing and authentication. They cannot
+        /// read the identity, the route, path parameters or the body. Default: none. Range: at most
+        /// {ROUTE_LIMITS_MAX} entries.
+        pub(crate) limits: Vec<String>,
+        /// Named limits charged for each invalid credential. They can read the same values as
+        /// `limits`. Default: none. Range: at most {ROUTE_LIMITS_MAX} entries.
+        ///
+        /// A client that reaches one is rejected even with a valid credential. Many clients can
+        /// share an address, so set these limits generously. Concurrent requests can each get one
+        /// extra attempt.
+        pub(crate) failed_limits: Vec<String>,
+        /// Client addresses and networks that no limit of a route or of this section counts. Blocks
+        /// still apply. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
+        pub(crate) exempt: Vec<String>,
+        /// Creation, storage and brute-force protection of API keys.
+        pub(crate) api_keys: RawApiKeys,
+        /// Time without contact to the cluster after which a node rejects API keys and admin tokens
+        /// with 503. 0s disables the check. Default: 10s.
+        ///
+        /// JWTs are rejected only if their provider has `strict_revocation`. The admin socket keeps
+        /// working.
+        pub(crate) max_staleness: Millis<0, DAY, { 10 * SECOND }>,
+        /// Revoked JWTs. Each entry has `issuer` and either `id`, or `user` and `issued_before`.
+        /// Default: none. Range: at most {REVOCATIONS_MAX} entries.
+        ///
+        /// `tollgate revocations create` does the same without a configuration change.
+        pub(crate) revoked: Vec<RawRevocation>,
+        /// Handling of requests from a standalone edge whose version of the route this node does
+        /// not have. Default: `reject`.
+        ///
+        /// The node logs `route_mismatch` and counts these requests in
+        /// `tollgate_route_mismatches_total`. The setting also applies to an agent's route with a
+        /// limit that this node does not have.
+        pub(crate) on_route_mismatch: RawRouteMismatch,
+        /// Decisions that are logged as the event `decision`, with their ID and reason. Credentials
+        /// and queries are never logged. Default: `denied`.
+        ///
+        /// With `denied`, one address or IPv6 /64 gets at most 50 lines per second. The field
+        /// `suppressed` counts omitted lines.
+        pub(crate) log: RawDecisionLog,
     }
 }
 
-/// Creation, storage and brute-force protection of API keys.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawApiKeys {
-    /// Prefix of new keys, by which secret scanners recognize them. It consists of letters, digits
-    /// and inner underscores. Default: `tg`. Range: 1 to 32 characters.
-    pub(crate) prefix: String,
-    /// Secrets of at least 16 bytes for hashing API keys, each as `${file:PATH}` or `${env:NAME}`.
-    /// Every node needs the same list. Default: none. Range: at most {PEPPERS_MAX} entries.
-    ///
-    /// See `docs/identity.md#storage`.
-    ///
-    /// New and rotated keys use the first pepper.
-    pub(crate) peppers: Vec<String>,
-    /// Response to a revoked key with the correct secret. Default: `forbidden`.
-    pub(crate) revoked: RawRevokedKey,
-    /// Rate of invalid keys that one address may send to a node. Further invalid keys get a
-    /// delayed 429. `0/m` disables throttling. Default: `30/m`. Range: a period of 1s to 1d.
-    ///
-    /// Valid keys are never throttled. Unknown and expired keys count as invalid, and so do revoked
-    /// keys with `revoked: unauthenticated`. An IPv6 /64 counts as one address, and so do all
-    /// clients without a known address.
-    ///
-    /// The delay is 1s. For Envoy over gRPC, it is a quarter of the call's timeout, up to 1s. There
-    /// is no delay for Envoy over HTTP, for a standalone edge, or while 64 responses are already
-    /// delayed.
-    pub(crate) invalid_key_rate: Rate,
-}
-
-impl Default for RawApiKeys {
-    fn default() -> Self {
-        Self {
-            prefix: "tg".to_owned(),
-            peppers: Vec::new(),
-            revoked: RawRevokedKey::default(),
-            invalid_key_rate: Rate { hits: 30, per: Duration::from_secs(60) },
-        }
+section! {
+    /// Creation, storage and brute-force protection of API keys.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawApiKeys {
+        /// Prefix of new keys, by which secret scanners recognize them. It consists of letters,
+        /// digits and inner underscores. Default: `tg`. Range: 1 to 32 characters.
+        pub(crate) prefix: String = "tg".to_owned(),
+        /// Secrets of at least 16 bytes for hashing API keys, each as `${file:PATH}` or
+        /// `${env:NAME}`. Every node needs the same list. Default: none. Range: at most
+        /// {PEPPERS_MAX} entries.
+        ///
+        /// See `docs/identity.md#storage`.
+        ///
+        /// New and rotated keys use the first pepper.
+        pub(crate) peppers: Vec<String>,
+        /// Response to a revoked key with the correct secret. Default: `forbidden`.
+        pub(crate) revoked: RawRevokedKey,
+        /// Rate of invalid keys that one address may send to a node. Further invalid keys get a
+        /// delayed 429. `0/m` disables throttling. Default: `30/m`. Range: a period of 1s to 1d.
+        ///
+        /// Valid keys are never throttled. Unknown and expired keys count as invalid, and so do
+        /// revoked keys with `revoked: unauthenticated`. An IPv6 /64 counts as one address, and so
+        /// do all clients without a known address.
+        ///
+        /// The delay is 1s. For Envoy over gRPC, it is a quarter of the call's timeout, up to 1s.
+        /// There is no delay for Envoy over HTTP, for a standalone edge, or while 64 responses are
+        /// already delayed.
+        pub(crate) invalid_key_rate: Rate = Rate { hits: 30, per: Duration::from_secs(60) },
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::RawHeaderEdits;
 use super::bounded::{Bounded, MINUTE, Millis, SECOND};
 use super::traffic::RawBreaker;
+use crate::macros::section;
 use crate::quantity::SizeLimit;
 
 /// A response combined from several upstreams.
@@ -83,7 +84,7 @@ pub(crate) struct RawLeg {
     /// true.
     ///
     /// See `docs/compose.md#compose-a-response`.
-    #[serde(default = "yes")]
+    #[serde(default = "super::yes")]
     pub(crate) required: bool,
     /// JSON value used if an optional subrequest fails, or if a subrequest is skipped because an
     /// array in its `path` is empty. Default: `null`.
@@ -176,10 +177,6 @@ fn get() -> String {
     "GET".to_owned()
 }
 
-const fn yes() -> bool {
-    true
-}
-
 /// Edits to a JSON body, applied in the order of the fields.
 #[derive(Default, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
@@ -261,43 +258,36 @@ pub(crate) struct RawQueryEdits {
     pub(crate) exact_names: bool,
 }
 
-/// One format for all error responses of a route.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawErrorFormat {
-    /// Template for error bodies: a JSON value, or a string with HTML, XML or plain text. Default:
-    /// problem details (RFC 9457).
-    ///
-    /// Strings can contain `{status}`, `{reason}` (the status text), `{error}`, `{message}`,
-    /// `{body}` and the placeholders of header edits. `{error}` and `{message}` come from the
-    /// edge's error or from upstream JSON members with those names; otherwise they follow from the
-    /// status.
-    ///
-    /// As a whole string, `{status}` becomes a number, and `{body}` becomes the upstream's JSON or
-    /// `null`. The default template has `type`, `title`, `status`, `detail` and `code`.
-    ///
-    /// `{retry_after}` is the number of seconds in `Retry-After`, and a JSON number as a whole
-    /// string. Without such a number, a JSON string that contains it becomes `null`.
-    pub(crate) body: Value,
-    /// `Content-Type` of error responses. Default: `application/problem+json`, or
-    /// `application/json` with a custom `body`.
-    ///
-    /// Placeholders are escaped for JSON, HTML, XML and `text/plain`. With any other type, the body
-    /// is written as JSON. In a script, an unquoted attribute or at the start of a URL, a
-    /// placeholder is percent-encoded instead. `tollgate check` warns about both.
-    pub(crate) content_type: String,
-}
-
-impl Default for RawErrorFormat {
-    fn default() -> Self {
-        let body = json!({
+section! {
+    /// One format for all error responses of a route.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawErrorFormat {
+        /// Template for error bodies: a JSON value, or a string with HTML, XML or plain text.
+        /// Default: problem details (RFC 9457).
+        ///
+        /// Strings can contain `{status}`, `{reason}` (the status text), `{error}`, `{message}`,
+        /// `{body}` and the placeholders of header edits. `{error}` and `{message}` come from the
+        /// edge's error or from upstream JSON members with those names; otherwise they follow from
+        /// the status.
+        ///
+        /// As a whole string, `{status}` becomes a number, and `{body}` becomes the upstream's JSON
+        /// or `null`. The default template has `type`, `title`, `status`, `detail` and `code`.
+        ///
+        /// `{retry_after}` is the number of seconds in `Retry-After`, and a JSON number as a whole
+        /// string. Without such a number, a JSON string that contains it becomes `null`.
+        pub(crate) body: Value = json!({
             "type": "about:blank",
             "title": "{reason}",
             "status": "{status}",
             "detail": "{message}",
             "code": "{error}",
-        });
-        Self { body, content_type: String::new() }
+        }),
+        /// `Content-Type` of error responses. Default: `application/problem+json`, or
+        /// `application/json` with a custom `body`.
+        ///
+        /// Placeholders are escaped for JSON, HTML, XML and `text/plain`. With any other type, the
+        /// body is written as JSON. In a script, an unquoted attribute or at the start of a URL, a
+        /// placeholder is percent-encoded instead. `tollgate check` warns about both.
+        pub(crate) content_type: String,
     }
 }

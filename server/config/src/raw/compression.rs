@@ -2,7 +2,8 @@
 
 use serde::Deserialize;
 
-use super::bounded::{Bounded, Size};
+use super::bounded::Size;
+use crate::macros::section;
 
 const TYPES: [&str; 9] = [
     "text/*",
@@ -16,30 +17,20 @@ const TYPES: [&str; 9] = [
     "image/svg+xml",
 ];
 
-/// Compression of responses.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawCompression {
-    /// Encodings to offer. The first wins if a client gives several the same weight. Default:
-    /// `[zstd, gzip]`.
-    pub(crate) encodings: Vec<RawEncoding>,
-    /// Media types to compress. `*` stands for any text, as in `text/*`. Default: text, JSON, XML,
-    /// JavaScript, YAML and SVG. Range: 1 to {COMPRESSED_TYPES_MAX} entries.
-    ///
-    /// Event streams and gRPC are never compressed.
-    pub(crate) types: Vec<String>,
-    /// Responses with a smaller `Content-Length` stay uncompressed. Default: 1KiB.
-    pub(crate) min_size: Size<0, { 1 << 30 }, { 1 << 10 }>,
-}
-
-impl Default for RawCompression {
-    fn default() -> Self {
-        Self {
-            encodings: vec![RawEncoding::Zstd, RawEncoding::Gzip],
-            types: TYPES.map(str::to_owned).into(),
-            min_size: Bounded::default(),
-        }
+section! {
+    /// Compression of responses.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawCompression {
+        /// Encodings to offer. The first wins if a client gives several the same weight. Default:
+        /// `[zstd, gzip]`.
+        pub(crate) encodings: Vec<RawEncoding> = vec![RawEncoding::Zstd, RawEncoding::Gzip],
+        /// Media types to compress. `*` stands for any text, as in `text/*`. Default: text, JSON,
+        /// XML, JavaScript, YAML and SVG. Range: 1 to {COMPRESSED_TYPES_MAX} entries.
+        ///
+        /// Event streams and gRPC are never compressed.
+        pub(crate) types: Vec<String> = TYPES.map(str::to_owned).into(),
+        /// Responses with a smaller `Content-Length` stay uncompressed. Default: 1KiB.
+        pub(crate) min_size: Size<0, { 1 << 30 }, { 1 << 10 }>,
     }
 }
 

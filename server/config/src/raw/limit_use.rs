@@ -1,13 +1,13 @@
 //! The raw entries of a route's `limits`.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::de::value::MapAccessDeserializer;
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Serialize, de};
 use tollgate_core::descriptor::HITS_MAX;
 
 use super::bounded::Integer;
+use crate::macros::visit_forms;
 
 /// A route's use of a named limit.
 #[derive(Default, PartialEq, Deserialize, Serialize)]
@@ -82,54 +82,31 @@ pub(crate) enum RawCost {
     Expression(String),
 }
 
-/// By hand, because an untagged enum loses the position and cause of an error.
-impl<'de> Deserialize<'de> for RawCost {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    RawCost, deserialize_any, "a whole number of hits, or a CEL expression";
 
-        impl de::Visitor<'_> for Visitor {
-            type Value = RawCost;
+    fn visit_u64<E: de::Error>(self, hits: u64) -> Result<RawCost, E> {
+        Ok(RawCost::Hits(hits))
+    }
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a whole number of hits, or a CEL expression")
-            }
-
-            fn visit_u64<E: de::Error>(self, hits: u64) -> Result<RawCost, E> {
-                Ok(RawCost::Hits(hits))
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<RawCost, E> {
-                Ok(RawCost::Expression(text.to_owned()))
-            }
-        }
-        deserializer.deserialize_any(Visitor)
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<RawCost, E> {
+        Ok(RawCost::Expression(text.to_owned()))
     }
 }
 
-impl<'de> Deserialize<'de> for RawReserve {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    RawReserve, deserialize_any,
+    "a whole number of hits, a CEL expression, or `{from_request: true}`";
 
-        impl<'de> de::Visitor<'de> for Visitor {
-            type Value = RawReserve;
+    fn visit_u64<E: de::Error>(self, hits: u64) -> Result<RawReserve, E> {
+        Ok(RawReserve::Cost(RawCost::Hits(hits)))
+    }
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a whole number of hits, a CEL expression, or `{from_request: true}`")
-            }
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<RawReserve, E> {
+        Ok(RawReserve::Cost(RawCost::Expression(text.to_owned())))
+    }
 
-            fn visit_u64<E: de::Error>(self, hits: u64) -> Result<RawReserve, E> {
-                Ok(RawReserve::Cost(RawCost::Hits(hits)))
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<RawReserve, E> {
-                Ok(RawReserve::Cost(RawCost::Expression(text.to_owned())))
-            }
-
-            fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<RawReserve, A::Error> {
-                RawEstimate::deserialize(MapAccessDeserializer::new(map)).map(RawReserve::Estimate)
-            }
-        }
-
-        deserializer.deserialize_any(Visitor)
+    fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<RawReserve, A::Error> {
+        RawEstimate::deserialize(MapAccessDeserializer::new(map)).map(RawReserve::Estimate)
     }
 }

@@ -3,8 +3,9 @@
 use serde::Deserialize;
 use tollgate_admin_api::role::{Permission, Role};
 
-use super::bounded::{Bounded, DAY, HOUR, Millis};
+use super::bounded::{DAY, HOUR, Millis};
 use super::{RawEdgeListener, RawForwardAuth};
+use crate::macros::section;
 
 /// The address value that disables a listener.
 pub(crate) const OFF: &str = "off";
@@ -36,149 +37,112 @@ pub(crate) struct RawListeners {
     pub(crate) edge: RawEdgeListener,
 }
 
-/// The gRPC listener.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawDecideListener {
-    /// IP address and port. `off` disables the listener. Default: `"[::]:8081"`.
-    pub(crate) address: String,
-    /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
-    ///
-    /// To accept all peers without the warning `listener_open_to_all`, list `0.0.0.0/0` and `::/0`.
-    pub(crate) allow_from: Vec<String>,
-    /// Path of a Unix socket that replaces the TCP address, relative to this file. Default: none.
-    /// Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
-    ///
-    /// The socket has mode 0660, so its owner and group can connect. A socket left by a killed
-    /// process is replaced. The node does not start if a running process holds the lock file
-    /// `PATH.lock`.
-    pub(crate) socket: String,
-    /// TLS for the address or the socket.
-    pub(crate) tls: RawTls,
-    /// Whether callers without credentials are served. With `false`, every call except health
-    /// checks needs an admin token or a client certificate. Default: true.
-    ///
-    /// See `docs/security.md#close-the-listeners`.
-    pub(crate) anonymous: bool,
-    /// Permissions granted to every caller of this listener. Other permissions need an admin token.
-    /// Decisions need no permission. Default: none.
-    pub(crate) permissions: Vec<Permission>,
-    /// Addresses and networks whose callers may hold leases without an admin token. Default: none.
-    /// Range: at most {ALLOW_FROM_MAX} entries.
-    pub(crate) lease_from: Vec<String>,
-    /// Age at which a connection receives GOAWAY, with 10% jitter. 0s disables the limit. Default:
-    /// 1d.
-    ///
-    /// Calls in flight complete, and the caller reconnects. Certificates are verified only when a
-    /// connection opens, so this age also bounds the use of an old certificate.
-    pub(crate) max_connection_age: Millis<0, { 365 * DAY }, DAY>,
-    /// Time that calls in flight get after `max_connection_age`, before the connection is closed.
-    /// 0s disables the limit. Default: 1h.
-    pub(crate) max_connection_age_grace: Millis<0, { 365 * DAY }, HOUR>,
-}
-
-impl Default for RawDecideListener {
-    fn default() -> Self {
-        Self {
-            address: "[::]:8081".to_owned(),
-            allow_from: Vec::new(),
-            socket: String::new(),
-            tls: RawTls::default(),
-            lease_from: Vec::new(),
-            anonymous: true,
-            permissions: Vec::new(),
-            max_connection_age: Bounded::default(),
-            max_connection_age_grace: Bounded::default(),
-        }
+section! {
+    /// The gRPC listener.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawDecideListener {
+        /// IP address and port. `off` disables the listener. Default: `"[::]:8081"`.
+        pub(crate) address: String = "[::]:8081".to_owned(),
+        /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are
+        /// closed at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX}
+        /// entries.
+        ///
+        /// To accept all peers without the warning `listener_open_to_all`, list `0.0.0.0/0` and
+        /// `::/0`.
+        pub(crate) allow_from: Vec<String>,
+        /// Path of a Unix socket that replaces the TCP address, relative to this file. Default:
+        /// none. Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
+        ///
+        /// The socket has mode 0660, so its owner and group can connect. A socket left by a killed
+        /// process is replaced. The node does not start if a running process holds the lock file
+        /// `PATH.lock`.
+        pub(crate) socket: String,
+        /// TLS for the address or the socket.
+        pub(crate) tls: RawTls,
+        /// Whether callers without credentials are served. With `false`, every call except health
+        /// checks needs an admin token or a client certificate. Default: true.
+        ///
+        /// See `docs/security.md#close-the-listeners`.
+        pub(crate) anonymous: bool = true,
+        /// Permissions granted to every caller of this listener. Other permissions need an admin
+        /// token. Decisions need no permission. Default: none.
+        pub(crate) permissions: Vec<Permission>,
+        /// Addresses and networks whose callers may hold leases without an admin token. Default:
+        /// none. Range: at most {ALLOW_FROM_MAX} entries.
+        pub(crate) lease_from: Vec<String>,
+        /// Age at which a connection receives GOAWAY, with 10% jitter. 0s disables the limit.
+        /// Default: 1d.
+        ///
+        /// Calls in flight complete, and the caller reconnects. Certificates are verified only when
+        /// a connection opens, so this age also bounds the use of an old certificate.
+        pub(crate) max_connection_age: Millis<0, { 365 * DAY }, DAY>,
+        /// Time that calls in flight get after `max_connection_age`, before the connection is
+        /// closed. 0s disables the limit. Default: 1h.
+        pub(crate) max_connection_age_grace: Millis<0, { 365 * DAY }, HOUR>,
     }
 }
 
-/// The HTTP listener.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawHttpListener {
-    /// IP address and port. `off` disables the listener. Default: `"[::]:8080"`.
-    pub(crate) address: String,
-    /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
-    pub(crate) allow_from: Vec<String>,
-    /// TLS for this listener.
-    pub(crate) tls: RawTls,
-    /// Whether callers without credentials are served. With `false`, every call except health
-    /// checks needs an admin token or a client certificate. Default: true.
-    ///
-    /// See `docs/security.md#close-the-listeners`.
-    pub(crate) anonymous: bool,
-    /// Permissions granted to every caller of this listener. Other permissions need an admin token.
-    /// Decisions need no permission. Default: none.
-    pub(crate) permissions: Vec<Permission>,
-    /// Authorization over HTTP for nginx, Traefik, Caddy, HAProxy and Envoy.
-    pub(crate) forward_auth: RawForwardAuth,
-}
-
-impl Default for RawHttpListener {
-    fn default() -> Self {
-        Self {
-            address: "[::]:8080".to_owned(),
-            allow_from: Vec::new(),
-            tls: RawTls::default(),
-            anonymous: true,
-            permissions: Vec::new(),
-            forward_auth: RawForwardAuth::default(),
-        }
+section! {
+    /// The HTTP listener.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawHttpListener {
+        /// IP address and port. `off` disables the listener. Default: `"[::]:8080"`.
+        pub(crate) address: String = "[::]:8080".to_owned(),
+        /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are
+        /// closed at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX}
+        /// entries.
+        pub(crate) allow_from: Vec<String>,
+        /// TLS for this listener.
+        pub(crate) tls: RawTls,
+        /// Whether callers without credentials are served. With `false`, every call except health
+        /// checks needs an admin token or a client certificate. Default: true.
+        ///
+        /// See `docs/security.md#close-the-listeners`.
+        pub(crate) anonymous: bool = true,
+        /// Permissions granted to every caller of this listener. Other permissions need an admin
+        /// token. Decisions need no permission. Default: none.
+        pub(crate) permissions: Vec<Permission>,
+        /// Authorization over HTTP for nginx, Traefik, Caddy, HAProxy and Envoy.
+        pub(crate) forward_auth: RawForwardAuth,
     }
 }
 
-/// The admin listener.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawAdminListener {
-    /// IP address and port. This listener cannot be disabled. Default: `127.0.0.1:6070`.
-    pub(crate) address: String,
-    /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are closed
-    /// at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
-    pub(crate) allow_from: Vec<String>,
-    /// Host names, without ports, at which browsers may open the dashboard. IP addresses and
-    /// `localhost` are always allowed. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
-    ///
-    /// Dashboard requests for other hosts get 403. Calls with an admin token are not checked.
-    pub(crate) hosts: Vec<String>,
-    /// TLS for this listener. Without it, admin tokens are sent in plaintext.
-    pub(crate) tls: RawTls,
-    /// Roles granted to client certificates. If several entries match, the highest role applies.
-    /// Needs `tls.client_ca`. Default: none. Range: at most {ROLES_MAX} entries.
-    ///
-    /// Changes apply without a restart, also to open connections. A connection is closed within a
-    /// second if its certificate expires, is no longer trusted or loses all roles.
-    pub(crate) roles: Vec<RawCertificateRole>,
-    /// File that stores the digests of admin tokens, relative to this file. Several nodes can share
-    /// it. Default: none.
-    ///
-    /// A node with `node.data_dir` or `cluster.data_dir` stores its tokens there too, and needs no
-    /// file. Without either, tokens are lost when the last node stops.
-    ///
-    /// The file has mode 0600, and its directory must be writable. The node does not start if the
-    /// file is malformed, world-writable, a dangling link, or owned by another user except root.
-    ///
-    /// Revocations are stored beside it, with the suffix `.revoked`. Nodes that share the file see
-    /// a revocation after about a second.
-    pub(crate) tokens_file: String,
-}
-
-impl Default for RawAdminListener {
-    fn default() -> Self {
-        Self {
-            address: "127.0.0.1:6070".to_owned(),
-            allow_from: Vec::new(),
-            hosts: Vec::new(),
-            tls: RawTls::default(),
-            roles: Vec::new(),
-            tokens_file: String::new(),
-        }
+section! {
+    /// The admin listener.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawAdminListener {
+        /// IP address and port. This listener cannot be disabled. Default: `127.0.0.1:6070`.
+        pub(crate) address: String = "127.0.0.1:6070".to_owned(),
+        /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are
+        /// closed at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX}
+        /// entries.
+        pub(crate) allow_from: Vec<String>,
+        /// Host names, without ports, at which browsers may open the dashboard. IP addresses and
+        /// `localhost` are always allowed. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
+        ///
+        /// Dashboard requests for other hosts get 403. Calls with an admin token are not checked.
+        pub(crate) hosts: Vec<String>,
+        /// TLS for this listener. Without it, admin tokens are sent in plaintext.
+        pub(crate) tls: RawTls,
+        /// Roles granted to client certificates. If several entries match, the highest role
+        /// applies. Needs `tls.client_ca`. Default: none. Range: at most {ROLES_MAX} entries.
+        ///
+        /// Changes apply without a restart, also to open connections. A connection is closed within
+        /// a second if its certificate expires, is no longer trusted or loses all roles.
+        pub(crate) roles: Vec<RawCertificateRole>,
+        /// File that stores the digests of admin tokens, relative to this file. Several nodes can
+        /// share it. Default: none.
+        ///
+        /// A node with `node.data_dir` or `cluster.data_dir` stores its tokens there too, and needs
+        /// no file. Without either, tokens are lost when the last node stops.
+        ///
+        /// The file has mode 0600, and its directory must be writable. The node does not start if
+        /// the file is malformed, world-writable, a dangling link, or owned by another user except
+        /// root.
+        ///
+        /// Revocations are stored beside it, with the suffix `.revoked`. Nodes that share the file
+        /// see a revocation after about a second.
+        pub(crate) tokens_file: String,
     }
 }
 

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::bounded::{DAY, HOUR, Millis, SECOND, millis};
 use super::{RawIntrospection, RawKeys};
+use crate::macros::section;
 
 /// The most clock skew that a JWT provider may tolerate.
 pub const LEEWAY_MAX: Duration = Duration::from_secs(10 * 60);
@@ -185,29 +186,22 @@ pub(crate) enum RawTokenBinding {
     Ignore,
 }
 
-/// An API key provider.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawApiKey {
-    /// Locations of the API key in a request. Each entry has one of `header`, `cookie` and `query`.
-    /// Default: `[{header: x-api-key}]`.
-    ///
-    /// With `{header: authorization, scheme: Basic}`, the key is the password. It is the user name
-    /// if the password is empty, or if only the user name is a key that Tollgate issued.
-    pub(crate) from: Vec<RawCredentialSource>,
-    /// Forwards the header, cookie or query parameter that carries the API key. Otherwise it is
-    /// removed from the request. Default: false.
-    pub(crate) forward: bool,
-}
-
-impl Default for RawApiKey {
-    fn default() -> Self {
-        let source = RawCredentialSource {
+section! {
+    /// An API key provider.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawApiKey {
+        /// Locations of the API key in a request. Each entry has one of `header`, `cookie` and
+        /// `query`. Default: `[{header: x-api-key}]`.
+        ///
+        /// With `{header: authorization, scheme: Basic}`, the key is the password. It is the user
+        /// name if the password is empty, or if only the user name is a key that Tollgate issued.
+        pub(crate) from: Vec<RawCredentialSource> = vec![RawCredentialSource {
             header: "x-api-key".to_owned(),
             ..RawCredentialSource::default()
-        };
-        Self { from: vec![source], forward: false }
+        }],
+        /// Forwards the header, cookie or query parameter that carries the API key. Otherwise it is
+        /// removed from the request. Default: false.
+        pub(crate) forward: bool,
     }
 }
 
@@ -257,48 +251,36 @@ pub(crate) struct RawCredentialSource {
     pub(crate) query: String,
 }
 
-/// Claims from which the identity is read.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawClaims {
-    /// Claims for the user ID. Default: `[sub]`.
-    pub(crate) user: Vec<String>,
-    /// Claims for the email address. An address that the issuer marks as unverified is ignored.
-    /// Default: `[email]`.
-    pub(crate) email: Vec<String>,
-    /// Claims for the client ID: the application or customer. Default: `[azp, client_id]`.
-    pub(crate) client: Vec<String>,
-    /// Claims for the tier, which selects rates in `tiers`. Default: `[tier]`.
-    pub(crate) tier: Vec<String>,
-    /// Claims for the roles. Default: `[roles]`.
-    pub(crate) roles: Vec<String>,
-    /// Claims for the scopes. Default: `[scope, scp]`.
-    pub(crate) scopes: Vec<String>,
-    /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers apart.
-    /// Default: none. Range: at most {ID_PREFIX_BYTES_MAX} bytes.
-    ///
-    /// Limits, policies, blocks, logs and upstreams all see the prefixed ID.
-    pub(crate) user_prefix: String,
-    /// Text that precedes every client ID, like `user_prefix`. Default: none. Range: at most
-    /// {ID_PREFIX_BYTES_MAX} bytes.
-    pub(crate) client_prefix: String,
+section! {
+    /// Claims from which the identity is read.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawClaims {
+        /// Claims for the user ID. Default: `[sub]`.
+        pub(crate) user: Vec<String> = names(&["sub"]),
+        /// Claims for the email address. An address that the issuer marks as unverified is ignored.
+        /// Default: `[email]`.
+        pub(crate) email: Vec<String> = names(&["email"]),
+        /// Claims for the client ID: the application or customer. Default: `[azp, client_id]`.
+        pub(crate) client: Vec<String> = names(&["azp", "client_id"]),
+        /// Claims for the tier, which selects rates in `tiers`. Default: `[tier]`.
+        pub(crate) tier: Vec<String> = names(&["tier"]),
+        /// Claims for the roles. Default: `[roles]`.
+        pub(crate) roles: Vec<String> = names(&["roles"]),
+        /// Claims for the scopes. Default: `[scope, scp]`.
+        pub(crate) scopes: Vec<String> = names(&["scope", "scp"]),
+        /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers
+        /// apart. Default: none. Range: at most {ID_PREFIX_BYTES_MAX} bytes.
+        ///
+        /// Limits, policies, blocks, logs and upstreams all see the prefixed ID.
+        pub(crate) user_prefix: String,
+        /// Text that precedes every client ID, like `user_prefix`. Default: none. Range: at most
+        /// {ID_PREFIX_BYTES_MAX} bytes.
+        pub(crate) client_prefix: String,
+    }
 }
 
-impl Default for RawClaims {
-    fn default() -> Self {
-        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        Self {
-            user: names(&["sub"]),
-            email: names(&["email"]),
-            client: names(&["azp", "client_id"]),
-            tier: names(&["tier"]),
-            roles: names(&["roles"]),
-            scopes: names(&["scope", "scp"]),
-            user_prefix: String::new(),
-            client_prefix: String::new(),
-        }
-    }
+fn names(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
 }
 
 /// A client certificate provider.

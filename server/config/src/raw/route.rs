@@ -1,9 +1,8 @@
 //! The raw `routes` section.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use serde::{Deserialize, Deserializer, Serialize, de};
+use serde::{Deserialize, Serialize, de};
 use tollgate_core::reservation::{HOLD_MAX, HOLD_MIN};
 
 use super::bounded::{Millis, millis};
@@ -14,6 +13,7 @@ use super::{
     RawBodyEdits, RawCompose, RawCompression, RawCors, RawDeprecated, RawErrorFormat, RawForward,
     RawHeaderEdits, RawPathTolerance, RawQueryEdits, RawRedirect, RawReply,
 };
+use crate::macros::{section, visit_forms};
 
 /// A route: the requests that it matches, their access rules and the edge's action.
 #[derive(Deserialize)]
@@ -244,59 +244,46 @@ pub(crate) enum RawRouteUnavailable {
     Allow,
 }
 
-/// Conditions that select a route.
-#[derive(Deserialize, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawMatch {
-    /// Host names without ports. `*.example.com` matches all subdomains. An empty list matches
-    /// every host. Default: none.
-    pub(crate) hosts: Vec<String>,
-    /// Path pattern: exact (`/orders`), with parameters (`/users/:id`, `/calls/{id}.json`), a prefix
-    /// (`/static/*`), or a regular expression after `~`. A list of up to 64 patterns matches any of
-    /// them. Default: `/*`.
-    ///
-    /// See `docs/routes.md#matching`.
-    ///
-    /// `:id(int)` matches up to 19 digits, and `:id(uuid)` a UUID. `:id(slug)` matches lower-case
-    /// letters and digits with single hyphens between them. The named groups of a regular
-    /// expression become parameters.
-    pub(crate) path: RawPaths,
-    /// Methods, in upper case. An empty list matches every method. Default: none.
-    ///
-    /// The edge returns 405 with `Allow` if only the method prevents a match. It always rejects
-    /// `CONNECT` and `TRACE` with 405.
-    pub(crate) methods: Vec<String>,
-    /// Headers that must all match. A value is exact text, `~` followed by a regular expression, or
-    /// `*` for any value. Default: none.
-    ///
-    /// A regular expression must match the whole value. Repeated headers are joined with `,`. A
-    /// header that an external proxy does not send to Tollgate counts as absent.
-    pub(crate) headers: BTreeMap<String, String>,
-    /// Query parameters that must all match, with values as in `headers`. The first occurrence of a
-    /// repeated parameter selects the route. Default: none.
-    pub(crate) query: BTreeMap<String, String>,
-    /// Cookies that must all match, with values as in `headers`. The first occurrence of a repeated
-    /// cookie selects the route. Default: none.
-    pub(crate) cookies: BTreeMap<String, String>,
-    /// Client addresses and networks. An empty list matches every client. Default: none.
-    ///
-    /// Requests from other or unknown addresses fall through to the next best route. To deny them,
-    /// use the route's `allow_from` instead.
-    pub(crate) client_ips: Vec<String>,
-}
-
-impl Default for RawMatch {
-    fn default() -> Self {
-        Self {
-            hosts: Vec::new(),
-            path: RawPaths::One("/*".to_owned()),
-            methods: Vec::new(),
-            headers: BTreeMap::new(),
-            query: BTreeMap::new(),
-            cookies: BTreeMap::new(),
-            client_ips: Vec::new(),
-        }
+section! {
+    /// Conditions that select a route.
+    #[derive(Serialize)]
+    #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawMatch {
+        /// Host names without ports. `*.example.com` matches all subdomains. An empty list matches
+        /// every host. Default: none.
+        pub(crate) hosts: Vec<String>,
+        /// Path pattern: exact (`/orders`), with parameters (`/users/:id`, `/calls/{id}.json`), a
+        /// prefix (`/static/*`), or a regular expression after `~`. A list of up to 64 patterns
+        /// matches any of them. Default: `/*`.
+        ///
+        /// See `docs/routes.md#matching`.
+        ///
+        /// `:id(int)` matches up to 19 digits, and `:id(uuid)` a UUID. `:id(slug)` matches
+        /// lower-case letters and digits with single hyphens between them. The named groups of a
+        /// regular expression become parameters.
+        pub(crate) path: RawPaths = RawPaths::One("/*".to_owned()),
+        /// Methods, in upper case. An empty list matches every method. Default: none.
+        ///
+        /// The edge returns 405 with `Allow` if only the method prevents a match. It always rejects
+        /// `CONNECT` and `TRACE` with 405.
+        pub(crate) methods: Vec<String>,
+        /// Headers that must all match. A value is exact text, `~` followed by a regular
+        /// expression, or `*` for any value. Default: none.
+        ///
+        /// A regular expression must match the whole value. Repeated headers are joined with `,`. A
+        /// header that an external proxy does not send to Tollgate counts as absent.
+        pub(crate) headers: BTreeMap<String, String>,
+        /// Query parameters that must all match, with values as in `headers`. The first occurrence
+        /// of a repeated parameter selects the route. Default: none.
+        pub(crate) query: BTreeMap<String, String>,
+        /// Cookies that must all match, with values as in `headers`. The first occurrence of a
+        /// repeated cookie selects the route. Default: none.
+        pub(crate) cookies: BTreeMap<String, String>,
+        /// Client addresses and networks. An empty list matches every client. Default: none.
+        ///
+        /// Requests from other or unknown addresses fall through to the next best route. To deny
+        /// them, use the route's `allow_from` instead.
+        pub(crate) client_ips: Vec<String>,
     }
 }
 
@@ -309,26 +296,14 @@ pub(crate) enum RawPaths {
     Several(Vec<String>),
 }
 
-/// By hand, because an untagged enum loses the position and cause of an error.
-impl<'de> Deserialize<'de> for RawPaths {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    RawPaths, deserialize_any, "a path such as `/api/*`, or a list of paths";
 
-        impl<'de> de::Visitor<'de> for Visitor {
-            type Value = RawPaths;
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<RawPaths, E> {
+        Ok(RawPaths::One(text.to_owned()))
+    }
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a path such as `/api/*`, or a list of paths")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<RawPaths, E> {
-                Ok(RawPaths::One(text.to_owned()))
-            }
-
-            fn visit_seq<A: de::SeqAccess<'de>>(self, list: A) -> Result<RawPaths, A::Error> {
-                Vec::deserialize(de::value::SeqAccessDeserializer::new(list)).map(RawPaths::Several)
-            }
-        }
-        deserializer.deserialize_any(Visitor)
+    fn visit_seq<A: de::SeqAccess<'de>>(self, list: A) -> Result<RawPaths, A::Error> {
+        Vec::deserialize(de::value::SeqAccessDeserializer::new(list)).map(RawPaths::Several)
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::bounded::{Bounded, HOUR, Integer, Millis, SECOND};
+use super::bounded::{HOUR, Integer, Millis, SECOND};
+use crate::macros::section;
 
 /// Logging and metrics export.
 #[derive(Default, Deserialize)]
@@ -36,44 +37,31 @@ pub(crate) struct RawTelemetry {
     pub(crate) ratelimit_prometheus: RawRatelimitPrometheus,
 }
 
-/// Export to a statsd server.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawStatsd {
-    /// Wire protocol. Default: `off`.
-    pub(crate) protocol: RawStatsdProtocol,
-    /// Host name or IP address of the server. A name is resolved again for each TCP connection or
-    /// UDP flush. Default: `localhost`.
-    pub(crate) host: String,
-    /// Port of the server. Default: 8125.
-    pub(crate) port: Integer<1, 65_535, 8_125>,
-    /// Time between flushes. Default: 10s.
-    ///
-    /// A flush sends only changes, up to 1 MiB; the rest follows in later flushes. Lines over 4 KiB
-    /// are dropped. The node flushes once more when it shuts down.
-    ///
-    /// Counts that cannot be sent are added to the next flush, and decisions never wait. An outage
-    /// is logged once as `statsd_unreachable`, and retries back off to 30s.
-    pub(crate) flush_interval: Millis<100, HOUR, { 10 * SECOND }>,
-    /// Tags added to every metric. Plain statsd appends them to the name as `.__KEY=VALUE`.
-    /// Default: none. Range: at most {STATSD_TAGS_MAX} entries.
-    pub(crate) tags: BTreeMap<String, String>,
-    /// Rules that rewrite a metric name into a new name and tags. The first matching rule applies.
-    /// Only for `dogstatsd`. Default: none. Range: at most {STATSD_TAGS_MAX} entries.
-    pub(crate) mogrifiers: Vec<RawMogrifier>,
-}
-
-impl Default for RawStatsd {
-    fn default() -> Self {
-        Self {
-            protocol: RawStatsdProtocol::Off,
-            host: "localhost".to_owned(),
-            port: Bounded::default(),
-            flush_interval: Bounded::default(),
-            tags: BTreeMap::new(),
-            mogrifiers: Vec::new(),
-        }
+section! {
+    /// Export to a statsd server.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawStatsd {
+        /// Wire protocol. Default: `off`.
+        pub(crate) protocol: RawStatsdProtocol = RawStatsdProtocol::Off,
+        /// Host name or IP address of the server. A name is resolved again for each TCP connection
+        /// or UDP flush. Default: `localhost`.
+        pub(crate) host: String = "localhost".to_owned(),
+        /// Port of the server. Default: 8125.
+        pub(crate) port: Integer<1, 65_535, 8_125>,
+        /// Time between flushes. Default: 10s.
+        ///
+        /// A flush sends only changes, up to 1 MiB; the rest follows in later flushes. Lines over 4
+        /// KiB are dropped. The node flushes once more when it shuts down.
+        ///
+        /// Counts that cannot be sent are added to the next flush, and decisions never wait. An
+        /// outage is logged once as `statsd_unreachable`, and retries back off to 30s.
+        pub(crate) flush_interval: Millis<100, HOUR, { 10 * SECOND }>,
+        /// Tags added to every metric. Plain statsd appends them to the name as `.__KEY=VALUE`.
+        /// Default: none. Range: at most {STATSD_TAGS_MAX} entries.
+        pub(crate) tags: BTreeMap<String, String>,
+        /// Rules that rewrite a metric name into a new name and tags. The first matching rule
+        /// applies. Only for `dogstatsd`. Default: none. Range: at most {STATSD_TAGS_MAX} entries.
+        pub(crate) mogrifiers: Vec<RawMogrifier>,
     }
 }
 
@@ -107,27 +95,17 @@ pub(crate) struct RawMogrifier {
     pub(crate) tags: BTreeMap<String, String>,
 }
 
-/// A Prometheus listener with the metric names of envoyproxy/ratelimit.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct RawRatelimitPrometheus {
-    /// IP address and port, such as `[::]:9090`. Without it, the listener is disabled. Default:
-    /// none.
-    pub(crate) address: String,
-    /// URL path of the metrics. Default: `/metrics`.
-    pub(crate) path: String,
-    /// Unit of `ratelimit_service_response_time_seconds`, despite its name. Default: `seconds`.
-    pub(crate) response_time: RawTimeUnit,
-}
-
-impl Default for RawRatelimitPrometheus {
-    fn default() -> Self {
-        Self {
-            address: String::new(),
-            path: "/metrics".to_owned(),
-            response_time: RawTimeUnit::Seconds,
-        }
+section! {
+    /// A Prometheus listener with the metric names of envoyproxy/ratelimit.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawRatelimitPrometheus {
+        /// IP address and port, such as `[::]:9090`. Without it, the listener is disabled. Default:
+        /// none.
+        pub(crate) address: String,
+        /// URL path of the metrics. Default: `/metrics`.
+        pub(crate) path: String = "/metrics".to_owned(),
+        /// Unit of `ratelimit_service_response_time_seconds`, despite its name. Default: `seconds`.
+        pub(crate) response_time: RawTimeUnit = RawTimeUnit::Seconds,
     }
 }
 

@@ -1,13 +1,13 @@
 //! Raw tiers: other quotas for named limits.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{self, MapAccess};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use tollgate_core::descriptor::HITS_MAX;
 
+use crate::macros::visit_forms;
 use crate::quantity::Rate;
 
 /// Quotas by tier and limit name: `{pro: {plan: 10000/m}}`.
@@ -89,71 +89,44 @@ pub(crate) struct RawTierBucket {
     pub(crate) burst: Option<u64>,
 }
 
-/// By hand, because an untagged enum loses the position and cause of an error.
-impl<'de> Deserialize<'de> for RawTierQuota {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+visit_forms! {
+    RawTierQuota, deserialize_any,
+    "a rate such as `600/m`, a number, `{rate: 600/m, burst: 20}` or `unlimited`";
 
-        impl<'de> de::Visitor<'de> for Visitor {
-            type Value = RawTierQuota;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(
-                    "a rate such as `600/m`, a number, `{rate: 600/m, burst: 20}` or `unlimited`",
-                )
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
-                if text == "unlimited" {
-                    return Ok(RawTierQuota::Unlimited(RawUnlimited::Unlimited));
-                }
-                Rate::deserialize(StrDeserializer::new(text)).map(RawTierQuota::Rate)
-            }
-
-            fn visit_u64<E: de::Error>(self, hits: u64) -> Result<Self::Value, E> {
-                let too_large = || E::custom(format!("a quota must be at most {HITS_MAX}"));
-                (hits <= HITS_MAX).then_some(RawTierQuota::Hits(hits)).ok_or_else(too_large)
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
-                RawTierBucket::deserialize(MapAccessDeserializer::new(map))
-                    .map(RawTierQuota::Bucket)
-            }
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        if text == "unlimited" {
+            return Ok(RawTierQuota::Unlimited(RawUnlimited::Unlimited));
         }
-        deserializer.deserialize_any(Visitor)
+        Rate::deserialize(StrDeserializer::new(text)).map(RawTierQuota::Rate)
+    }
+
+    fn visit_u64<E: de::Error>(self, hits: u64) -> Result<Self::Value, E> {
+        let too_large = || E::custom(format!("a quota must be at most {HITS_MAX}"));
+        (hits <= HITS_MAX).then_some(RawTierQuota::Hits(hits)).ok_or_else(too_large)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        RawTierBucket::deserialize(MapAccessDeserializer::new(map)).map(RawTierQuota::Bucket)
     }
 }
 
-/// By hand, because `flatten` loses the position of an error.
-impl<'de> Deserialize<'de> for RawTier {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
+// By hand, because `flatten` loses the position of an error.
+visit_forms! {
+    RawTier, deserialize_map, "a map";
 
-        impl<'de> de::Visitor<'de> for Visitor {
-            type Value = RawTier;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a map")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-                let mut tier = RawTier::default();
-                while let Some(key) = map.next_key::<String>()? {
-                    if key == RENAMED_FROM {
-                        match map.next_value()? {
-                            NamesOrQuota::Name(name) => tier.renamed_from = vec![name],
-                            NamesOrQuota::Names(names) => {
-                                tier.renamed_from = names.unwrap_or_default();
-                            }
-                            NamesOrQuota::Quota(quota) => tier.quotas.extend([(key, quota)]),
-                        }
-                    } else {
-                        tier.quotas.insert(key, map.next_value()?);
-                    }
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut tier = RawTier::default();
+        while let Some(key) = map.next_key::<String>()? {
+            if key == RENAMED_FROM {
+                match map.next_value()? {
+                    NamesOrQuota::Name(name) => tier.renamed_from = vec![name],
+                    NamesOrQuota::Names(names) => tier.renamed_from = names.unwrap_or_default(),
+                    NamesOrQuota::Quota(quota) => tier.quotas.extend([(key, quota)]),
                 }
-                Ok(tier)
+            } else {
+                tier.quotas.insert(key, map.next_value()?);
             }
         }
-        deserializer.deserialize_map(Visitor)
+        Ok(tier)
     }
 }

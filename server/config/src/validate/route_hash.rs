@@ -21,11 +21,11 @@
 //! next number: nodes with a different format then find no matching hash, and apply
 //! `on_route_mismatch`. `route_digests.rs` covers further settings.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use aws_lc_rs::digest;
 use serde_json::{Map, Value, json};
+use tollgate_core::hex;
 
 use crate::raw::{RawForward, RawLimitUse, RawMatch, RawRoute};
 
@@ -60,13 +60,7 @@ pub(super) fn route_hash(route: &RawRoute, inherited_allow: &str) -> serde_json:
     let mut context = digest::Context::new(&digest::SHA256);
     context.update(DOMAIN_SEPARATOR);
     context.update(canonical_json(route, inherited_allow)?.as_bytes());
-    let mut hash = String::with_capacity(FORMAT_PREFIX.len() + 2 * BYTES);
-    hash.push_str(FORMAT_PREFIX);
-    for byte in context.finish().as_ref().iter().take(BYTES) {
-        // Writing to memory does not fail.
-        let _ = write!(hash, "{byte:02x}");
-    }
-    Ok(hash.into())
+    Ok(format!("{FORMAT_PREFIX}{}", hex::encode(&context.finish().as_ref()[..BYTES])).into())
 }
 
 /// The text that is hashed.

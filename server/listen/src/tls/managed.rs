@@ -2,9 +2,9 @@
 //!
 //! This module only serves them; `tollgate-acme` obtains them.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
 use arc_swap::ArcSwap;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
@@ -185,8 +185,4 @@ impl PartialEq for ManagedCert {
 
 impl Eq for ManagedCert {}
 
-impl fmt::Debug for ManagedCert {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ManagedCert")
-    }
-}
+tollgate_core::partial_debug!(ManagedCert, "ManagedCert");

@@ -3,7 +3,6 @@
 //! The handshake verifies it once. Code that grants privileges rechecks here: it may have expired,
 //! or the CA changed.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,9 +81,5 @@ impl PeerCertificate {
     }
 }
 
-/// Without the certificate's bytes.
-impl fmt::Debug for PeerCertificate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PeerCertificate").field("since", &self.since).finish_non_exhaustive()
-    }
-}
+// Without the certificate's bytes.
+tollgate_core::partial_debug!(PeerCertificate { since, .. });

@@ -375,12 +375,8 @@ impl AccessControl {
     }
 }
 
-/// Omits tokens and roles.
-impl fmt::Debug for AccessControl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AccessControl").finish_non_exhaustive()
-    }
-}
+// Omits tokens and roles.
+tollgate_core::partial_debug!(AccessControl { .. });
 
 /// The token after the scheme `Bearer` (RFC 6750 §2.1), whatever its case (RFC 9110 §11.1).
 fn bearer(credential: &[u8]) -> Option<&[u8]> {

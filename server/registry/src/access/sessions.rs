@@ -4,7 +4,6 @@
 //! scripts cannot read, but which browsers send to every port of the host. The other is a header,
 //! which only the dashboard's own origin can read and set, so it also stops forged requests.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,11 +53,7 @@ pub struct SessionSecret {
     pub header: String,
 }
 
-impl fmt::Debug for SessionSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SessionSecret").finish_non_exhaustive()
-    }
-}
+tollgate_core::partial_debug!(SessionSecret { .. });
 
 /// Links that have not been opened, and sessions.
 #[derive(Default)]

@@ -7,6 +7,7 @@ use std::fmt;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest;
 use tollgate_auth::minted::{self, MintedToken, REST_BYTES};
+use tollgate_core::hex;
 
 const PREFIX: &str = "tollgate";
 
@@ -100,28 +101,15 @@ impl Digest {
 
     /// As hexadecimal digits.
     pub(super) fn to_hex(self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&self.0)
     }
 
     pub(super) fn parse_hex(text: &str) -> Option<Self> {
-        let digits = text.as_bytes();
-        if digits.len() != 2 * digest::SHA256_OUTPUT_LEN {
-            return None;
-        }
-        let mut bytes = [0; digest::SHA256_OUTPUT_LEN];
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            let digit = |at: usize| char::from(pair[at]).to_digit(16);
-            *byte = u8::try_from(digit(0)? * 16 + digit(1)?).ok()?;
-        }
-        Some(Self(bytes))
+        hex::decode(text).map(Self)
     }
 }
 
-impl fmt::Debug for Digest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Digest(hidden)")
-    }
-}
+tollgate_core::partial_debug!(Digest, "Digest(hidden)");
 
 #[cfg(test)]
 mod tests {

@@ -15,6 +15,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use ipnet::IpNet;
 use prost::Message as _;
 use tollgate_auth::parse_network;
+use tollgate_core::hex;
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
 use tollgate_proto::records::block::Target as WireTarget;
@@ -147,8 +148,6 @@ impl FromStr for BlockId {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let is_id = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_id);
-        number.map(|number| Self(number.to_be_bytes())).ok_or(())
+        hex::decode(text).map(Self).ok_or(())
     }
 }

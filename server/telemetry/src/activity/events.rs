@@ -60,11 +60,7 @@ impl EventQueue {
     }
 }
 
-impl fmt::Debug for EventQueue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EventQueue").finish_non_exhaustive()
-    }
-}
+tollgate_core::partial_debug!(EventQueue { .. });
 
 impl<S: Subscriber> Layer<S> for EventQueue {
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {

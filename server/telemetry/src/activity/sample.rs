@@ -17,66 +17,38 @@ const NAME_BYTES_MAX: usize = 256;
 /// Roles, and scopes, that a ring keeps of one caller: all that an API key can have.
 const LIST_LEN_MAX: usize = 32;
 
-/// The API through which a decision was requested.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Api {
-    /// Envoy's rate limit service.
-    Rls,
-    /// Envoy's rate limit service as JSON over HTTP.
-    Json,
-    /// The decision API.
-    Decision,
-    /// Envoy's external authorization, which standalone edges use too.
-    ExtAuthz,
-    /// Forward auth.
-    ForwardAuth,
-    /// The edge of this node.
-    Edge,
-}
-
-impl Api {
-    /// All variants, in the order of their discriminants.
-    pub const ALL: [Self; 6] =
-        [Self::Rls, Self::Json, Self::Decision, Self::ExtAuthz, Self::ForwardAuth, Self::Edge];
-
-    /// The API's name, as in the label `api` of metrics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Rls => "rls",
-            Self::Json => "json",
-            Self::Decision => "native",
-            Self::ExtAuthz => "ext_authz",
-            Self::ForwardAuth => "forward_auth",
-            Self::Edge => "edge",
-        }
+tollgate_core::named_enum! {
+    /// The API through which a decision was requested. The names appear in the label `api` of
+    /// metrics.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Api {
+        /// Envoy's rate limit service.
+        Rls = "rls",
+        /// Envoy's rate limit service as JSON over HTTP.
+        Json = "json",
+        /// The decision API.
+        Decision = "native",
+        /// Envoy's external authorization, which standalone edges use too.
+        ExtAuthz = "ext_authz",
+        /// Forward auth.
+        ForwardAuth = "forward_auth",
+        /// The edge of this node.
+        Edge = "edge",
     }
 }
 
-/// How a request ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SampleVerdict {
-    /// The request was allowed.
-    Allow,
-    /// The request was allowed, and a shadow limit or policy would have denied it.
-    Shadow,
-    /// The request was denied.
-    Deny,
-    /// The request got no decision.
-    Error,
-}
-
-impl SampleVerdict {
-    /// All variants, in the order of their discriminants.
-    pub const ALL: [Self; 4] = [Self::Allow, Self::Shadow, Self::Deny, Self::Error];
-
-    /// The verdict's name in the admin API and in spans.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Allow => "allow",
-            Self::Shadow => "shadow",
-            Self::Deny => "deny",
-            Self::Error => "error",
-        }
+tollgate_core::named_enum! {
+    /// How a request ended. The names appear in the admin API and in spans.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum SampleVerdict {
+        /// The request was allowed.
+        Allow = "allow",
+        /// The request was allowed, and a shadow limit or policy would have denied it.
+        Shadow = "shadow",
+        /// The request was denied.
+        Deny = "deny",
+        /// The request got no decision.
+        Error = "error",
     }
 }
 

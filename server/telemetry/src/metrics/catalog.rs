@@ -3,25 +3,16 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-/// A Prometheus metric type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A value that only increases.
-    Counter,
-    /// A value that goes up and down.
-    Gauge,
-    /// Observations in buckets.
-    Histogram,
-}
-
-impl Kind {
-    /// The name in a `TYPE` line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Counter => "counter",
-            Self::Gauge => "gauge",
-            Self::Histogram => "histogram",
-        }
+tollgate_core::named_enum! {
+    /// A Prometheus metric type. The names appear in a `TYPE` line.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Kind {
+        /// A value that only increases.
+        Counter = "counter",
+        /// A value that goes up and down.
+        Gauge = "gauge",
+        /// Observations in buckets.
+        Histogram = "histogram",
     }
 }
 

@@ -70,42 +70,22 @@ pub fn set_config_file_hash(hash: u64) {
     gauge!(CONFIG_FILE_HASH).set(hash as f64);
 }
 
-/// The outcome of an xDS response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum XdsResponse {
-    /// Applied in full.
-    Accepted,
-    /// Identical to the active configuration.
-    Unchanged,
-    /// Some of its domains were applied.
-    Partial,
-    /// None of its domains was applied.
-    Rejected,
-    /// Identical to one that was refused before.
-    Repeated,
-    /// The response has a type that was not requested.
-    UnknownType,
-}
-
-impl XdsResponse {
-    const ALL: [Self; 6] = [
-        Self::Accepted,
-        Self::Unchanged,
-        Self::Partial,
-        Self::Rejected,
-        Self::Repeated,
-        Self::UnknownType,
-    ];
-
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Accepted => "accepted",
-            Self::Unchanged => "unchanged",
-            Self::Partial => "partial",
-            Self::Rejected => "rejected",
-            Self::Repeated => "repeated",
-            Self::UnknownType => "foreign",
-        }
+tollgate_core::named_enum! {
+    /// The outcome of an xDS response.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum XdsResponse {
+        /// Applied in full.
+        Accepted = "accepted",
+        /// Identical to the active configuration.
+        Unchanged = "unchanged",
+        /// Some of its domains were applied.
+        Partial = "partial",
+        /// None of its domains was applied.
+        Rejected = "rejected",
+        /// Identical to one that was refused before.
+        Repeated = "repeated",
+        /// The response has a type that was not requested.
+        UnknownType = "foreign",
     }
 }
 

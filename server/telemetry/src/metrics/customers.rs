@@ -1,9 +1,9 @@
 //! Durable counters, and the webhooks that report on them.
 
 use metrics::{counter, gauge};
+use tollgate_core::replica::Totals;
 
 use crate::declare_metrics;
-use crate::ledger::Totals;
 
 declare_metrics! {
     /// Counters of calendar, credit and metered limits. New ones are refused at the maximum.

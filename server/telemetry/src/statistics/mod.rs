@@ -19,6 +19,7 @@ mod unknown_domains;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics_exporter_prometheus::PrometheusHandle;
+pub use tollgate_core::replica::Totals;
 
 pub(crate) use self::calls::{CallStats, CallTotals};
 pub use self::calls::{CallTimer, LatencyRecorder, Stopwatch};
@@ -32,7 +33,6 @@ pub use self::reference_names::LoadCounts;
 pub use self::route_mismatches::RouteMismatch;
 use self::route_mismatches::RouteMismatches;
 use self::unknown_domains::UnknownDomains;
-pub use crate::ledger::Totals;
 use crate::metrics::exposition::Page;
 use crate::metrics::{process, set_ledger};
 

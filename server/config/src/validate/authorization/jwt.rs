@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::jwt::{ClaimMapping, Settings};
+use tollgate_auth::jwt::{ClaimMapping, Settings, is_guid};
 use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_stray_bracket};
 
 use super::jwks::{KeyOwner, key_source};
@@ -324,12 +324,6 @@ pub(super) fn credential_sources(
         }
     }
     sources
-}
-
-/// Whether a text is 32 hexadecimal digits in the groups of a GUID.
-fn is_guid(text: &str) -> bool {
-    let is_valid = |part: &str| part.bytes().all(|byte| byte.is_ascii_hexdigit());
-    text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && text.split('-').all(is_valid)
 }
 
 /// Whether this is a cookie or parameter name that needs no escaping.
