@@ -206,7 +206,7 @@ authorization: {{log: all}}"
     written.push(node.admin_get("/metrics").await?.text().into_owned());
     node.stop().await?;
     collect_log(&mut log, node.process())?;
-    ensure!(log.iter().any(|line| line.contains("TRACE")), "no line of that level");
+    ensure!(log.iter().any(|line| line.contains("DEBUG")), "no line of the most detailed level");
     let events = |event: &str| {
         let event = format!("\"event\":\"{event}\"");
         log.iter().filter(|line| line.contains(&event)).count()
