@@ -148,7 +148,7 @@ pub async fn send_over(
         request = request.header(header::HOST, address.to_string());
     }
     for (name, value) in headers {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     let request = request.body(Full::new(body)).with_context(|| what.clone())?;
     let exchange = tokio::time::timeout(EXCHANGE_TIMEOUT, exchange(stream, request));

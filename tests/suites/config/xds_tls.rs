@@ -30,11 +30,14 @@ impl Certificates {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         // Use a distinct name, or issued certificates would look self-signed.
         params.distinguished_name.push(DnType::CommonName, "authority");
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        let issuer = CertifiedIssuer::self_signed(
+            params,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        )?;
         let dir = tempfile::tempdir()?;
         let certificates = Self { dir, issuer };
         fs::write(certificates.path("ca.crt"), certificates.issuer.pem())?;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let client = CertificateParams::new(vec!["*.envoy-gateway-system".to_owned()])?;
         fs::write(
             certificates.path("tls.crt"),
@@ -55,7 +58,7 @@ impl Certificates {
     /// A server configuration for these names: TLS 1.3 only, HTTP/2, and client certificates from
     /// this CA.
     pub(crate) fn server(&self, names: &[&str]) -> anyhow::Result<ServerConfig> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
         let certificate = CertificateParams::new(names)?.signed_by(&key, &self.issuer)?;
         let mut roots = RootCertStore::empty();

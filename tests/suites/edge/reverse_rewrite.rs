@@ -24,7 +24,7 @@ async fn expect(name: &'static str, cases: &[(&str, &str, &str)]) -> anyhow::Res
     let with_port = |text: &str| text.replace("PORT", &api.address().port().to_string());
     let node = Tollgate::builder().edge("").sections(&with_port(SECTIONS)).start().await?;
     for &(path, sent, expected) in cases {
-        let line = (HeaderName::from_static(name), with_port(sent).parse()?);
+        let line = (HeaderName::from_static(name), with_port(sent).into_bytes().try_into()?);
         api.set_headers(HeaderMap::from_iter([line.clone(), line]));
         let response = http::get(node.edge_addr()?, path, &[("host", "shop.test")]).await?;
         let found: Vec<_> = response.headers.get_all(name).iter().collect();
