@@ -8,7 +8,7 @@ use http_body::{Body, SizeHint};
 use hyper::body::Incoming;
 
 use crate::framing::Http2Body;
-use crate::response::PollFrame;
+use crate::framing::PollFrame;
 
 /// A request's body, as it arrives.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use crate::access_record::{AccessRecord, RequestObserver};
 use crate::client_body::UploadError;
 use crate::codes;
 use crate::failure::{self, EdgeError};
-use crate::framing::ActiveRequest;
+use crate::framing::{ActiveRequest, PollFrame};
 use crate::grpc::grpc_status;
 use crate::headers::hop_by_hop;
 use crate::meter::{Meter, RequestEnd};
@@ -24,9 +24,6 @@ use crate::upstream::{
     BodyError, BreakerPermit, RouteCircuit, SharedClock, StreamBody, Upload, UpstreamBody, cause,
 };
 use crate::watch::Watch;
-
-/// The result of polling a body for its next frame.
-pub(crate) type PollFrame<E> = Poll<Option<Result<Frame<Bytes>, E>>>;
 
 /// A response body.
 pub(crate) struct ResponseBody {

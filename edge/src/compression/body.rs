@@ -14,7 +14,7 @@ use http_body::{Body, Frame};
 use tollgate_runtime::time_slice::{self, SLICE_BYTES};
 
 use super::encoder::{Coding, Encoder};
-use crate::response::PollFrame;
+use crate::framing::PollFrame;
 use crate::upstream::BodyError;
 
 /// Responses that one core compresses at once. Each holds less than 1 MiB, for as long as its

@@ -13,7 +13,7 @@ use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 
-use crate::response::PollFrame;
+use crate::framing::PollFrame;
 
 /// Bytes of merged data that a reader gets at once.
 const CHUNK_BYTES: usize = 16 * 1024;

@@ -25,7 +25,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
+use http_body::Frame;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tollgate_core::error_code::ErrorCode;
 
@@ -43,6 +44,9 @@ pub(crate) use self::state::{ActiveRequest, FramingState};
 pub use self::timeouts::ReadTimeouts;
 pub(crate) use self::timeouts::{Phase, ReadTimer};
 use crate::codes;
+
+/// The result of polling a body for its next frame.
+pub(crate) type PollFrame<E> = Poll<Option<Result<Frame<Bytes>, E>>>;
 
 /// The head that hyper receives in place of a refused one.
 const PLACEHOLDER: &[u8] = b"GET / HTTP/1.1\r\nhost: refused\r\nconnection: close\r\n\r\n";

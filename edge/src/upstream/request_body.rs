@@ -19,7 +19,7 @@ use tollgate_runtime::poll_timer::PollTimer;
 use super::UpstreamError;
 use super::size_limit::SizeLimit;
 use crate::client_body::{ClientBody, UploadError};
-use crate::response::PollFrame;
+use crate::framing::PollFrame;
 
 /// Bytes of a body buffered for retries.
 const REPLAY_BYTES_MAX: usize = 64 * 1024;

@@ -19,8 +19,8 @@ use super::pool::Pool;
 use super::retry::FAILURE;
 use super::route_breaker::RouteCircuit;
 use crate::client_body::UploadError;
+use crate::framing::PollFrame;
 use crate::grpc::grpc_status;
-use crate::response::PollFrame;
 
 /// Why a body ended early. An HTTP/2 reset is among its sources, and reaches the client.
 pub(crate) type BodyError = Box<dyn std::error::Error + Send + Sync>;

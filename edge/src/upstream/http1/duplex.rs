@@ -11,7 +11,7 @@ use http::StatusCode;
 use http_body::{Body, SizeHint};
 
 use super::{Http1Connection, Http1Error};
-use crate::response::PollFrame;
+use crate::framing::PollFrame;
 use crate::upstream::early_response::EarlyResponse;
 use crate::upstream::pool::Pool;
 use crate::upstream::response_body::{BodyError, UpstreamBody};

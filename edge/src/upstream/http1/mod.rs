@@ -39,7 +39,7 @@ use super::tunnel::{UpgradeResponse, UpgradedStream};
 use super::{ReplayBody, RequestHead, UpstreamError};
 use crate::client_body::UploadError;
 use crate::framing::InterimSender;
-use crate::response::PollFrame;
+use crate::framing::PollFrame;
 
 /// I/O timeouts during a request; reads allow longer than any response timeout.
 pub(super) const REQUEST_TIMEOUTS: IoTimeouts =

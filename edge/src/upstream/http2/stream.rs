@@ -12,8 +12,8 @@ use http::{Request, Response};
 use http_body::{Body, SizeHint};
 
 use super::StreamGuard;
+use crate::framing::PollFrame;
 use crate::framing::{Http2Body, InterimSender, poll_window};
-use crate::response::PollFrame;
 use crate::upstream::early_response::EarlyResponse;
 use crate::upstream::http1::{INTERIM_MAX, MANY_INTERIM, ResponseError};
 use crate::upstream::{BodyError, ReplayBody, UpstreamBody};

@@ -15,6 +15,7 @@ use tollgate_core::limit::{
     Algorithm, Bound, ColdStartMode, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node, Options,
     Quota, Rules, Unit, Window,
 };
+use tollgate_core::replica::Totals;
 use tollgate_core::reservation::ReservationId;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, ManualClock, NANOS_PER_SECOND, Wall};
@@ -126,9 +127,11 @@ fn assert_agreement(decider: &Decider, rng: &mut Rng, case: &str) -> Coverage {
     let request =
         Request { domain: owned.domain, descriptors: &descriptors, hits_addend: owned.hits_addend };
     let active = decider.active();
-    let before = (decider.totals(), buckets(decider));
+    // A replica counts a preview among its calls.
+    let state = || (Totals { calls: 0, ..decider.totals() }, buckets(decider));
+    let before = state();
     let previewed = decider.preview(&active, &request, CallOptions::default()).block_on().unwrap();
-    assert_eq!((decider.totals(), buckets(decider)), before, "{case}: a preview left a trace");
+    assert_eq!(state(), before, "{case}: a preview left a trace");
     let checked = decider.check(&active, &request, permitted()).block_on().unwrap();
     // All of it: codes, what remains, when it resets, which limit is reported.
     assert_eq!(previewed.decision, checked.decision, "{case}: {request:?}");
