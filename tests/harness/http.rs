@@ -39,7 +39,7 @@ impl HttpResponse {
     /// A header's first value, if it has one that is text.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
+        str::from_utf8(self.headers.get(name)?.as_bytes()).ok()
     }
 
     /// The body as text.

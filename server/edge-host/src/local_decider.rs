@@ -266,7 +266,8 @@ pub(super) fn to_denied(
             Cow::Borrowed(body) => body.into(),
             Cow::Owned(body) => body.into(),
         };
-        let own_type = denied.response.as_ref().and_then(|it| it.content_type.parse().ok());
+        let own_type =
+            denied.response.as_ref().and_then(|it| it.content_type.as_bytes().try_into().ok());
         let json = const { HeaderValue::from_static("application/json") };
         headers.insert(CONTENT_TYPE, own_type.unwrap_or(json));
         let challenges =

@@ -5,7 +5,9 @@ config:
     worded: {by: [route], rate: 1/d, message: "{wait} {{{retry_after}}} s"}
     hopeless: {limit: 1, window: 365d, message: "wait {retry_after} s"}
     bodied: {by: [route], limit: 1, window: 365d, body: '{"wait": {retry_after}}'}
+    typed: {limit: 1, window: 365d, body: '{}', content_type: 'application/json; title="é"'}
   routes:
+    typed: {limits: [{name: typed, cost: "1 + 1"}]}
     formatted:
       match: {path: [/formatted/:id, /formatted/by/:id]}
       auth: users
@@ -39,3 +41,4 @@ steps:
   # A block denies before the route is known.
   - {change: blocks create --ip 198.51.100.84 --reason test}
   - {request: /formatted/7, from: 198.51.100.84, expect: {status: 403, body: {code: forbidden, id: "7"}}}
+  - {request: /typed, expect: {status: 429, content-type: 'application/json; title="é"'}}

@@ -42,6 +42,7 @@ fn invalid_queries_are_refused() {
         error::<op::FindCounters>(query, "");
     }
     error::<op::ShowKey>("id=1", "");
+    error::<op::SetClock>("dry_run", "");
     assert!(
         error::<op::ListKeys>("status=x", "").contains("be `active`, `suspended` or `revoked`")
     );
