@@ -80,7 +80,7 @@ pub enum EndpointOption {
     Blocking,
     /// It shows or compares records, so the node first waits for all acknowledged changes.
     CatchUp,
-    /// It has an error that other operations lack.
+    /// The operation has an error that other operations lack.
     Fails(ErrorDoc),
     /// It concerns only the process, so an agent serves it too.
     Local,
@@ -90,7 +90,7 @@ pub enum EndpointOption {
     OptionalBody,
     /// It returns pages, whose rows are in this field.
     Paged(&'static str),
-    /// It has the errors of the store of records.
+    /// The operation has the errors of the store of records.
     Records,
     /// This method of `tollgate.v1.Admin` does the same.
     Rpc(&'static str),
