@@ -1,14 +1,20 @@
 //! Polls a condition with a timeout; a failure reports the last state seen.
 //!
 //! This is the only place with a pause in it: a test that slept for a fixed time would be slow on
-//! a fast machine and wrong on a slow one. The bound is a tokio timeout, so no clock is read here.
+//! a fast machine and wrong on a slow one.
 
 use std::time::Duration;
 
 use anyhow::bail;
+use tollgate_core::time::Clock as _;
+use tollgate_runtime::clock::SystemClock;
 
-/// Short compared with a process start, long compared with one poll.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// A pause is this many times as long as its poll. Otherwise polls that start a command would take
+/// a core away from the processes that they wait for.
+const PAUSE_FACTOR: u32 = 6;
+
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(150);
 
 /// The result of one poll.
 #[derive(Debug)]
@@ -33,12 +39,14 @@ pub async fn until<T>(
     let mut last = String::from("nothing: the first look did not end");
     let polled = async {
         loop {
+            let clock = SystemClock::start();
             match probe().await {
                 Probe::Ready(value) => return Ok(value),
                 Probe::Never(reason) => return Err(reason),
                 Probe::NotYet(state) => last = state,
             }
-            tokio::time::sleep(POLL_INTERVAL).await; // tidy: bounded poll
+            let pause = Duration::from_nanos(clock.monotonic().as_nanos()) * PAUSE_FACTOR;
+            tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await; // tidy: bounded poll
         }
     };
     let outcome = tokio::time::timeout(bound, polled).await;
