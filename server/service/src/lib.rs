@@ -20,6 +20,7 @@ pub mod http;
 pub mod in_process;
 mod key_throttle;
 pub mod ledger;
+mod macros;
 mod origin;
 pub mod respond;
 pub mod route_sync;

@@ -1,7 +1,7 @@
 //! `tollgate.v1.Admin`: counters, reservations and API keys over gRPC, by the same code as over
 //! JSON.
 //!
-//! It trusts its caller: the listener has checked the role that the operation declares.
+//! The service trusts its caller: the listener has checked the role that the operation declares.
 
 mod counters;
 mod keys;
@@ -34,8 +34,11 @@ pub(crate) struct GrpcService {
 /// Implements each method by its adapter. A panic fails only its own call.
 macro_rules! adapters {
     ($($method:ident($message:ident) -> $reply:ident = $adapter:path;)+) => {
-        #[tonic::async_trait]
-        impl Admin for GrpcService {$(
+        tollgate_service::grpc_service! {
+            impl Admin for GrpcService { $(fn $method(v1::$message) -> v1::$reply;)+ }
+        }
+
+        impl GrpcService {$(
             async fn $method(&self, request: Request<v1::$message>) -> Reply<v1::$reply> {
                 let reply = async {
                     self.api.catch_up(self.endpoint).await?;

@@ -217,8 +217,20 @@ impl StreamCheck for DecideRequest {
     }
 }
 
-#[tonic::async_trait]
-impl Agents for AgentService {
+type Responses = ResponseStream<Streaming<DecideRequest>, DecideRequest>;
+
+crate::grpc_service! {
+    impl Agents for AgentService {
+        type DecideStreamStream = Responses;
+        fn decide(DecideRequest) -> DecideResponse;
+        fn decide_stream(Streaming<DecideRequest>) -> Responses;
+        fn renew(RenewRequest) -> RenewResponse;
+        fn read_records(ReadRecordsRequest) -> ReadRecordsResponse;
+        fn read_blocks(ReadBlocksRequest) -> ReadBlocksResponse;
+    }
+}
+
+impl AgentService {
     async fn decide(
         &self,
         request: Request<DecideRequest>,
@@ -229,12 +241,10 @@ impl Agents for AgentService {
         decide(self.decisions.api(), own, request.get_ref()).await.map(Response::new)
     }
 
-    type DecideStreamStream = ResponseStream<Streaming<DecideRequest>, DecideRequest>;
-
     async fn decide_stream(
         &self,
         request: Request<Streaming<DecideRequest>>,
-    ) -> Result<Response<Self::DecideStreamStream>, Status> {
+    ) -> Result<Response<Responses>, Status> {
         self.authorize(&request)?;
         Ok(self.decisions.stream(request))
     }

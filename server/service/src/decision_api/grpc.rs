@@ -92,8 +92,25 @@ fn authorization<M>(request: &Request<M>) -> Option<HeaderValue> {
     request.metadata().as_ref().get(AUTHORIZATION).cloned()
 }
 
-#[tonic::async_trait]
-impl Decisions for Service {
+type Responses = ResponseStream<Streaming<CheckStreamRequest>, CheckStreamRequest>;
+
+crate::grpc_service! {
+    impl Decisions for Service {
+        type CheckStreamStream = Responses;
+        fn check(CheckRequest) -> CheckResponse;
+        fn check_batch(CheckBatchRequest) -> CheckBatchResponse;
+        fn check_stream(Streaming<CheckStreamRequest>) -> Responses;
+        fn peek(PeekRequest) -> CheckResponse;
+        fn reserve(ReserveRequest) -> ReserveResponse;
+        fn extend(ExtendRequest) -> ExtendResponse;
+        fn commit(CommitRequest) -> CommitResponse;
+        fn cancel(CancelRequest) -> CancelResponse;
+        fn refund(RefundRequest) -> CheckResponse;
+        fn reset(ResetRequest) -> ResetResponse;
+    }
+}
+
+impl Service {
     async fn check(
         &self,
         request: Request<CheckRequest>,
@@ -111,12 +128,10 @@ impl Decisions for Service {
         respond(self.api.check_batch(request.get_ref(), metadata.call())).await
     }
 
-    type CheckStreamStream = ResponseStream<Streaming<CheckStreamRequest>, CheckStreamRequest>;
-
     async fn check_stream(
         &self,
         request: Request<Streaming<CheckStreamRequest>>,
-    ) -> Result<Response<Self::CheckStreamStream>, Status> {
+    ) -> Result<Response<Responses>, Status> {
         Ok(self.stream(request))
     }
 

@@ -104,8 +104,13 @@ fn has_tier(subject: &v1::Subject) -> bool {
     matches!(&subject.kind, Some(v1::subject::Kind::Limit(limit)) if !limit.tier.is_empty())
 }
 
-#[tonic::async_trait]
-impl Leases for LeaseService {
+crate::grpc_service! {
+    impl Leases for LeaseService {
+        fn renew(RenewRequest) -> RenewResponse;
+    }
+}
+
+impl LeaseService {
     async fn renew(
         &self,
         request: Request<RenewRequest>,

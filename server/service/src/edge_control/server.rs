@@ -102,14 +102,20 @@ impl ControlService {
     }
 }
 
-#[tonic::async_trait]
-impl Edges for ControlService {
-    type AttachStream = BoxStream<'static, Result<NodeMessage, Status>>;
+type Responses = BoxStream<'static, Result<NodeMessage, Status>>;
 
+crate::grpc_service! {
+    impl Edges for ControlService {
+        type AttachStream = Responses;
+        fn attach(Streaming<EdgeMessage>) -> Responses;
+    }
+}
+
+impl ControlService {
     async fn attach(
         &self,
         request: Request<Streaming<EdgeMessage>>,
-    ) -> Result<Response<Self::AttachStream>, Status> {
+    ) -> Result<Response<Responses>, Status> {
         let state = Arc::clone(&self.0);
         let presented = Credential(request.metadata().as_ref().get(AUTHORIZATION).cloned());
         let is_permitted = state.permits(&presented)?;

@@ -71,8 +71,13 @@ impl ExtAuthz {
 /// The verdict on a call that has panicked.
 pub(super) const PANIC_DENIAL: Denial = Denial::new(reasons::PANIC);
 
-#[tonic::async_trait]
-impl Authorization for ExtAuthz {
+crate::grpc_service! {
+    impl Authorization for ExtAuthz {
+        fn check(CheckRequest) -> CheckResponse;
+    }
+}
+
+impl ExtAuthz {
     async fn check(
         &self,
         request: Request<CheckRequest>,

@@ -32,14 +32,22 @@ pub(super) struct CheckExchange {
 /// A check, and what answers it.
 pub(super) struct EdgeCheck(Check, Arc<UnaryServices>);
 
-#[tonic::async_trait]
-impl Checks for CheckExchange {
-    type ExchangeStream = ResponseStream<BoxStream<'static, Result<EdgeCheck, Status>>, EdgeCheck>;
+type Responses = ResponseStream<BoxStream<'static, Result<EdgeCheck, Status>>, EdgeCheck>;
 
+crate::grpc_service! {
+    impl Checks for CheckExchange {
+        type ExchangeStream = Responses;
+        fn exchange(Streaming<Check>) -> Responses;
+        fn sync_routes(SyncRoutesRequest) -> SyncRoutesResponse;
+        fn recheck(RecheckRequest) -> RecheckResponse;
+    }
+}
+
+impl CheckExchange {
     async fn exchange(
         &self,
         request: Request<Streaming<Check>>,
-    ) -> Result<Response<Self::ExchangeStream>, Status> {
+    ) -> Result<Response<Responses>, Status> {
         let services = Arc::clone(&self.services);
         let pair = move |check| EdgeCheck(check, Arc::clone(&services));
         Ok(self.streams.stream(request.map(|checks| checks.map_ok(pair).boxed())))

@@ -13,8 +13,14 @@ use crate::decide::Decider;
 #[derive(Clone)]
 pub(crate) struct HoldService(pub(crate) Arc<Decider>);
 
-#[tonic::async_trait]
-impl Holds for HoldService {
+crate::grpc_service! {
+    impl Holds for HoldService {
+        fn update(HoldUpdates) -> UpdateResults;
+        fn redeem(RedeemRequest) -> RedeemResponse;
+    }
+}
+
+impl HoldService {
     async fn update(
         &self,
         request: Request<HoldUpdates>,
