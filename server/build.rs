@@ -1,7 +1,7 @@
 //! Finds the commit that `tollgate version` prints. No crate depends on this package, so a new
 //! commit rebuilds nothing else.
 //!
-//! It reads git's files itself: `cargo install --git` needs no `git`, and Docker gets only the refs.
+//! Git's files are read directly: `cargo install --git` needs no `git`, and Docker gets only refs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

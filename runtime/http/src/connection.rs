@@ -22,7 +22,7 @@ pub type Body = UnsyncBoxBody<Bytes, hyper::Error>;
 pub struct Connection {
     sender: Sender,
     is_used: bool,
-    /// Its error also reaches the request that it fails.
+    /// The connection's task. Its error also reaches the request that it fails.
     driver: Arc<AbortOnDropHandle<hyper::Result<()>>>,
 }
 

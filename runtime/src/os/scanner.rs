@@ -1,6 +1,6 @@
 //! Watches directories and files by comparing their metadata, on systems without inotify.
 //!
-//! It cannot see that a writer has a file open, so a change is unfinished until a scan finds none.
+//! Metadata does not show an open writer, so a change is unfinished until a scan finds no more.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;

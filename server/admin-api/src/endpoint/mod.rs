@@ -64,7 +64,7 @@ pub struct Endpoint {
     pub role: Role,
     /// The parameters of the path and the query.
     pub params: &'static [Param],
-    /// The ways in which it differs from a plain operation.
+    /// The ways in which the operation differs from a plain one.
     pub options: &'static [EndpointOption],
     /// The schemas of the response and, if there is one, of the body.
     #[cfg(feature = "schema")]
@@ -74,37 +74,37 @@ pub struct Endpoint {
 /// A property of some operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EndpointOption {
-    /// The role `billing` may call it too.
+    /// The role `billing` may call the operation too.
     Billing,
-    /// It blocks on the disk, so it runs where it delays no other call.
+    /// The operation blocks on the disk, so it runs where it delays no other call.
     Blocking,
-    /// It shows or compares records, so the node first waits for all acknowledged changes.
+    /// The operation reads records, so the node first waits for all acknowledged changes.
     CatchUp,
     /// The operation has an error that other operations lack.
     Fails(ErrorDoc),
-    /// It concerns only the process, so an agent serves it too.
+    /// The operation concerns only the process, so an agent serves it too.
     Local,
-    /// It refuses a body, for this reason. Other operations without a body ignore one.
+    /// The operation refuses a body, for this reason. Others without a body ignore one.
     NoBody(&'static str),
-    /// It succeeds without a body, which is read as `{}`.
+    /// The operation succeeds without a body, which is read as `{}`.
     OptionalBody,
-    /// It returns pages, whose rows are in this field.
+    /// The operation returns pages, whose rows are in this field.
     Paged(&'static str),
     /// The operation has the errors of the store of records.
     Records,
     /// This method of `tollgate.v1.Admin` does the same.
     Rpc(&'static str),
-    /// Its response has a secret, and must not be cached.
+    /// The response has a secret, and must not be cached.
     Secret,
 }
 
 impl Endpoint {
-    /// Whether it declares the operation `O`.
+    /// Whether this endpoint declares the operation `O`.
     pub fn is<O: Operation>(&self) -> bool {
         self.name == O::ENDPOINT.name
     }
 
-    /// Whether it has this option.
+    /// Whether the operation has this option.
     pub fn has(&self, option: EndpointOption) -> bool {
         self.options.contains(&option)
     }

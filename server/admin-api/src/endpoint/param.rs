@@ -24,7 +24,7 @@ pub struct Param {
     pub about: &'static str,
     /// The valid values.
     pub kind: Kind,
-    /// Whether it is in the path, and not in the query.
+    /// Whether the parameter is in the path, and not in the query.
     pub is_in_path: bool,
 }
 
