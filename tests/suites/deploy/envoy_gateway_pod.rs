@@ -119,9 +119,6 @@ async fn the_pod_of_envoy_gateway_runs() -> anyhow::Result<()> {
     })
     .await?;
     through_envoy(NAME, &node, certs).await?;
-    let page = scrape_metrics(&node).await?;
-    let over = "ratelimit_service_rate_limit_over_limit{domain=\"default/eg/http\",key1=\"k\"} 1";
-    ensure!(page.contains(over), "no {over} in\n{page}");
     ensure!(http::get(node.http, "/healthcheck", &[]).await?.status == 200);
     ensure!(
         ads.recorded()[0].request.node.as_ref().is_some_and(|node| node.id == "envoy-ratelimit")
@@ -216,6 +213,9 @@ async fn through_envoy(name: &str, node: &XdsNode, certs: &Path) -> anyhow::Resu
             node.process.log_tail()
         );
     }
+    let page = scrape_metrics(node).await?;
+    let over = "ratelimit_service_rate_limit_over_limit{domain=\"default/eg/http\",key1=\"k\"} 1";
+    ensure!(page.contains(over), "no {over} in\n{page}");
     Ok(())
 }
 
