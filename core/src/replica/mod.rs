@@ -173,17 +173,16 @@ impl Replica {
         });
         self.state.shards.prefetch(charges.map(|charge| charge.key));
         let mut budget = REPLIES_BYTES_MAX;
-        let mut replies = Vec::with_capacity(batch.calls.len());
-        for call in &batch.calls {
+        let execute = |call| {
             let result = if budget == 0 {
                 CallResult::failed(CommandError::RepliesFull, now)
             } else {
                 self.execute_one(call, now)
             };
             budget = budget.saturating_sub(weight(&result));
-            replies.push(result);
-        }
-        replies.into()
+            result
+        };
+        batch.calls.iter().map(execute).collect()
     }
 
     fn execute_one(&mut self, call: &Call, now: Now) -> CallResult {

@@ -37,10 +37,6 @@ const SWEEP_STEPS: u16 = 2;
 /// 7/16 and 7/8, and two bytes before the text.
 pub(super) const OVERHEAD_BYTES: usize = size_of::<slots::Slot>() + 5 + text_arena::PREFIX;
 
-/// Preallocated index entries, because growing rehashes everything while callers wait. Costs one
-/// byte per unused entry.
-const INDEX_PREALLOC: usize = 4_096;
-
 /// The most that one charge can add to a bucket's heap: a sliding window's runs, doubled from 128.
 const GROWTH_MAX: usize = 4_096;
 
@@ -108,7 +104,7 @@ impl Shard {
     pub fn new(bounds: ShardBounds) -> Self {
         let bounds = ShardBounds { keys_max: bounds.keys_max.min(Self::KEYS_MAX), ..bounds };
         Self {
-            index: HashTable::with_capacity(bounds.keys_max.min(INDEX_PREALLOC)),
+            index: HashTable::new(),
             slots: Slots::default(),
             quotas: AppliedQuotas::default(),
             accounts: Accounts::default(),

@@ -17,8 +17,8 @@ pub(super) const PREFIX: usize = 2;
 /// The longest stored text; longer ones are truncated.
 pub(super) const TEXT_MAX: usize = 1_024;
 
-/// Hole bytes below which compaction is not worthwhile.
-const HOLES_MIN: usize = 4 * BLOCK;
+/// Hole bytes below which compaction is not worthwhile. A shard with few keys stays in one block.
+const HOLES_MIN: usize = BLOCK / 2;
 
 /// The texts of a shard.
 #[derive(Debug, Default)]
@@ -118,6 +118,16 @@ mod tests {
         assert!(!texts.needs_compaction());
         texts.remove(offsets[10]);
         assert!(texts.needs_compaction());
+    }
+
+    #[test]
+    fn short_lived_texts_stay_in_one_block() {
+        let mut texts = TextArena::default();
+        while !texts.needs_compaction() {
+            let at = texts.insert(&"x".repeat(60)).unwrap();
+            texts.remove(at);
+        }
+        assert_eq!(texts.blocks.len(), 1);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use tollgate_core::time::Now;
 use super::bounds::{BATCH_BYTES_MAX, CALLS_MAX};
 use super::error::MalformedError;
 use super::generated as wire;
-use super::primitives::{read_all, required};
+use super::primitives::required;
 
 /// The numbers of the fields of `Batch` in log.proto.
 const AT: u32 = 1;
@@ -76,10 +76,24 @@ pub fn peek_timestamp(mut batch: &[u8]) -> Option<Now> {
 ///
 /// # Errors
 /// [`MalformedError`], the same on every node for the same bytes.
-pub fn decode_batch(batch: &[u8]) -> Result<Batch, MalformedError> {
+pub fn decode_batch(mut batch: &[u8]) -> Result<Batch, MalformedError> {
     MalformedError::check_max(BATCH_BYTES_MAX, "batch bytes", batch.len())?;
-    let wire::Batch { at, session, calls } = wire::Batch::decode(batch)?;
-    let session = session.map(|session| Session { node: session.node, seq: session.seq });
-    let at = required("batch.at", at)?.into();
-    Ok(Batch { at, session, calls: read_all(CALLS_MAX, "calls", calls)? })
+    // One call at a time: a list of them in both forms would cost more than their execution.
+    let (mut head, mut calls) = (wire::Batch::default(), Vec::new());
+    while !batch.is_empty() {
+        let ((field, kind), before) = (decode_key(&mut batch)?, batch.len());
+        if field != CALLS {
+            head.merge_field(field, kind, &mut batch, DecodeContext::default())?;
+            continue;
+        }
+        let mut call = wire::Call::default();
+        message::merge(kind, &mut call, &mut batch, DecodeContext::default())?;
+        if calls.is_empty() {
+            calls.reserve_exact(before.div_ceil(before - batch.len()).min(CALLS_MAX));
+        }
+        MalformedError::check_max(CALLS_MAX, "calls", calls.len() + 1)?;
+        calls.push(call.try_into()?);
+    }
+    let session = head.session.map(|session| Session { node: session.node, seq: session.seq });
+    Ok(Batch { at: required("batch.at", head.at)?.into(), session, calls })
 }

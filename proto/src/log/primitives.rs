@@ -248,7 +248,12 @@ where
     U: TryFrom<T, Error = MalformedError>,
 {
     MalformedError::check_max(max, what, found.len())?;
-    found.into_iter().map(U::try_from).collect()
+    // `collect` would allocate for at least four, and most lists have one.
+    let mut all = Vec::with_capacity(found.len());
+    for one in found {
+        all.push(one.try_into()?);
+    }
+    Ok(all)
 }
 
 pub(super) fn write_weights(weights: &Weights) -> Vec<wire::Weight> {
