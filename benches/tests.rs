@@ -35,9 +35,16 @@ use std::{env, fs};
 fn every_module_with_tests_is_listed() {
     let listed = Command::new(env::current_exe().unwrap()).arg("--list").output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();
-    for dir in fs::read_dir(env!("CARGO_MANIFEST_DIR")).unwrap().flatten() {
-        for file in fs::read_dir(dir.path()).into_iter().flatten().flatten() {
-            let path = format!("{}::{}", dir.file_name().display(), file.file_name().display());
+    let top = fs::read_dir(env!("CARGO_MANIFEST_DIR")).unwrap().flatten();
+    let mut dirs: Vec<_> =
+        top.map(|it| (it.file_name().display().to_string(), it.path())).collect();
+    while let Some((name, dir)) = dirs.pop() {
+        for file in fs::read_dir(dir).into_iter().flatten().flatten() {
+            let path = format!("{name}::{}", file.file_name().display());
+            if file.path().is_dir() {
+                dirs.push((path, file.path()));
+                continue;
+            }
             let module = path.replace("mod.rs", "tests::").replace(".rs", "::");
             let has_tests = fs::read_to_string(file.path()).unwrap().contains("test]");
             assert!(!has_tests || listed.contains(&module), "add {path} to tests.rs");

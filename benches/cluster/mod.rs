@@ -9,20 +9,25 @@ mod figures;
 mod flood;
 mod measurement;
 pub(crate) mod nodes;
+pub(crate) mod round;
 pub(crate) mod status;
 mod tenants;
 
 use std::num::{NonZeroU32, NonZeroUsize};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use clap::{Parser, ValueEnum as _};
 
 use self::bench::Bench;
 use self::cases::CASES;
 use self::figures::TARGETS;
 use self::nodes::{GROUPS, Nodes};
+use self::round::Lineup;
+use self::round::service::Load;
+use self::round::stores::Others;
 use crate::load::node::Binary;
 use crate::load::report::Report;
 use crate::load::runner::{self, in_turn, is_selected, seconds};
@@ -37,6 +42,9 @@ use crate::load::runner::{self, in_turn, is_selected, seconds};
 /// decision charges one limit, or four atomically (client, route, address, global), for one of
 /// 100,000 clients or (`hot`) always the same one. `flood` counts the log entries that the denials
 /// of one client cause.
+///
+/// `round` measures light loads too, beside `durability: disk`, a bare Raft group, and Redis with
+/// two replicas (redis-server on PATH, or TOLLGATE_REDIS). It counts allocations if `perf` may trace.
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
     /// Readings of each case and target.
@@ -56,6 +64,12 @@ pub(crate) struct Arguments {
     /// The value of `cluster.groups`.
     #[arg(long, default_value_t = GROUPS)]
     groups: usize,
+    /// Only this load of the case `round`; may be repeated.
+    #[arg(long = "load", default_values_t = Load::value_variants().to_vec())]
+    loads: Vec<Load>,
+    /// Another binary for the case `round`, instead of the other stores; may be repeated.
+    #[arg(long, value_name = "BINARY")]
+    against: Vec<PathBuf>,
 }
 
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
@@ -63,6 +77,12 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     report.note(format!(
         "{rounds} rounds of {seconds:?} at each load; {workers} worker(s) a node; {groups} group(s)"
     ));
+    if is_selected(&arguments.cases, round::NAME) {
+        measure_round(arguments, report).await?;
+    }
+    if arguments.cases == [round::NAME] {
+        return Ok(());
+    }
     let nodes = Nodes::start(&arguments.binary.path, workers, groups, cases::LIMITS).await?;
     let mut bench = Bench::new(nodes).await?;
     let cases = || CASES.iter().filter(|case| is_selected(&arguments.cases, case.name));
@@ -85,6 +105,20 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     Ok(())
 }
 
+async fn measure_round(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    let Arguments { rounds, seconds, workers, groups, .. } = *arguments;
+    let (mut lineup, mut others) = (Lineup::default(), None);
+    lineup.add_nodes("Tollgate", &arguments.binary.path, workers, groups).await?;
+    for binary in &arguments.against {
+        lineup.add_nodes(&binary.display().to_string(), binary, workers, groups).await?;
+    }
+    if arguments.against.is_empty() {
+        lineup.add_durable(&arguments.binary.path, workers, groups).await?;
+        lineup.services.append(&mut others.insert(Others::start(report).await?).services);
+    }
+    lineup.measure(&arguments.loads, rounds, seconds, report).await
+}
+
 fn names() -> impl Iterator<Item = &'static str> {
-    CASES.into_iter().map(|case| case.name).chain([flood::NAME])
+    CASES.into_iter().map(|case| case.name).chain([flood::NAME, round::NAME])
 }

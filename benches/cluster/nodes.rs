@@ -43,42 +43,60 @@ impl Nodes {
         groups: usize,
         limits: &str,
     ) -> anyhow::Result<Self> {
-        let decide = "decide: {address: '127.0.0.1:0', permissions: [lease, agent]}";
-        let sections = format!("ledger: {{keys_max: {KEYS_MAX}}}\n{limits}");
-        let single = NodeSpec::new(workers, decide, &sections).start(binary)?;
-        let (members, held) = members(groups)?;
-        let start = |name| {
-            let member = NodeSpec {
-                arguments: vec!["serve", "--node", name],
-                files: &[("cluster.secret", "the secret of three nodes in a bench")],
-                ..NodeSpec::new(workers, decide, &format!("{sections}{members}"))
-            };
-            member.start(binary).with_context(|| format!("node {name}"))
-        };
-        // Start them in parallel: a node is ready only after bootstrap, which needs all.
-        let cluster = thread::scope(|scope| {
-            let starting = NAMES.map(|name| scope.spawn(move || start(name)));
-            starting.map(|one| one.join().map_err(|_| anyhow!("a start ended abnormally"))?)
-        });
-        drop(held);
-        let nodes =
-            Self { cluster: cluster.into_iter().collect::<Result<_, _>>()?, single, groups };
-        nodes.leaders().await?;
-        Ok(nodes)
+        let single = node(workers, limits).start(binary)?;
+        let cluster = start_cluster(binary, workers, groups, limits, "").await?;
+        Ok(Self { cluster, single, groups })
     }
 
-    /// The leader of each group of counters, as indices into [`Self::cluster`]; waits until
-    /// every group has one leader that all nodes know of.
+    /// The leader of each group of counters, as indices into [`Self::cluster`].
     pub(crate) async fn leaders(&self) -> anyhow::Result<Vec<usize>> {
-        wait::until("a leader of every group", READY_TIMEOUT, async || {
-            match ClusterViews::fetch(&self.cluster).await.map(|views| views.leaders(self.groups)) {
-                Ok(Some(leaders)) => Probe::Ready(leaders),
-                Ok(None) => Probe::NotYet("a group without one leader".to_owned()),
-                Err(error) => Probe::NotYet(format!("{error:#}")),
-            }
-        })
-        .await
+        leaders(&self.cluster, self.groups).await
     }
+}
+
+/// Starts three members, with `keys` in their section `cluster`, and waits until they are ready.
+pub(crate) async fn start_cluster(
+    binary: &Path,
+    workers: NonZeroUsize,
+    groups: usize,
+    limits: &str,
+    keys: &str,
+) -> anyhow::Result<Vec<ServerProcess>> {
+    let (members, held) = members(groups)?;
+    let start = |name| {
+        let member = NodeSpec {
+            arguments: vec!["serve", "--node", name],
+            files: &[("cluster.secret", "the secret of three nodes in a bench")],
+            ..node(workers, &format!("{limits}{members}{keys}"))
+        };
+        member.start(binary).with_context(|| format!("node {name}"))
+    };
+    // Start them in parallel: a node is ready only after bootstrap, which needs all.
+    let cluster = thread::scope(|scope| {
+        let starting = NAMES.map(|name| scope.spawn(move || start(name)));
+        starting.map(|one| one.join().map_err(|_| anyhow!("a start ended abnormally"))?)
+    });
+    drop(held);
+    let cluster: Vec<_> = cluster.into_iter().collect::<Result<_, _>>()?;
+    leaders(&cluster, groups).await?;
+    Ok(cluster)
+}
+
+fn node(workers: NonZeroUsize, sections: &str) -> NodeSpec {
+    let decide = "decide: {address: '127.0.0.1:0', permissions: [lease, agent]}";
+    NodeSpec::new(workers, decide, &format!("ledger: {{keys_max: {KEYS_MAX}}}\n{sections}"))
+}
+
+/// Waits until every group has one leader that all nodes know of.
+async fn leaders(cluster: &[ServerProcess], groups: usize) -> anyhow::Result<Vec<usize>> {
+    wait::until("a leader of every group", READY_TIMEOUT, async || {
+        match ClusterViews::fetch(cluster).await.map(|views| views.leaders(groups)) {
+            Ok(Some(leaders)) => Probe::Ready(leaders),
+            Ok(None) => Probe::NotYet("a group without one leader".to_owned()),
+            Err(error) => Probe::NotYet(format!("{error:#}")),
+        }
+    })
+    .await
 }
 
 /// The section that names the members, on ports that are held until their nodes have them.

@@ -29,16 +29,19 @@ pub(crate) enum Event {
     LeaderKilled,
     Transferred,
     FollowerKilled,
+    FollowerFrozen,
 }
 
 impl Event {
-    pub(crate) const ALL: [Self; 3] = [Self::LeaderKilled, Self::Transferred, Self::FollowerKilled];
+    pub(crate) const ALL: [Self; 4] =
+        [Self::LeaderKilled, Self::Transferred, Self::FollowerKilled, Self::FollowerFrozen];
 
     pub(crate) const fn description(self) -> &'static str {
         match self {
             Self::LeaderKilled => "the group's leader is killed",
             Self::Transferred => "the group is handed on",
             Self::FollowerKilled => "another node is killed",
+            Self::FollowerFrozen => "another node is frozen",
         }
     }
 }
@@ -59,13 +62,15 @@ pub(crate) async fn measure(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let (mut gaps, mut failed) = (Vec::new(), 0);
-    for _ in runner::rounds(event.description(), rounds) {
+    for round in runner::rounds(event.description(), rounds) {
         let group = group_of_calls(cluster).await?;
         let leader = name(&cluster.leader(group, "").await?)?;
-        let other = NAMES.into_iter().find(|name| *name != leader).context("no other")?;
+        // Each in turn, because only one of them gets entries at once.
+        let mut others = NAMES.into_iter().filter(|name| *name != leader).cycle();
+        let other = others.nth(round as usize / 2).context("no other")?;
         let victim = match event {
             Event::LeaderKilled => Some(leader),
-            Event::FollowerKilled => Some(other),
+            Event::FollowerKilled | Event::FollowerFrozen => Some(other),
             Event::Transferred => None,
         };
         let (log, clock) = (Arc::new(Mutex::new(CallLog::default())), Stopwatch::start());
@@ -73,6 +78,7 @@ pub(crate) async fn measure(
         tokio::time::sleep(BEFORE).await;
         let happened = clock.elapsed();
         match victim {
+            Some(victim) if event == Event::FollowerFrozen => cluster.node(victim)?.pause()?,
             Some(victim) => cluster.kill(victim)?,
             None => {
                 let node = cluster.nodes().first().context("no node")?;
@@ -85,6 +91,10 @@ pub(crate) async fn measure(
         gaps.push(longest_gap(&log.responses, happened));
         failed += log.failed;
         match victim {
+            Some(victim) if event == Event::FollowerFrozen => {
+                cluster.node(victim)?.resume()?;
+                cluster.wait_healthy().await?;
+            }
             Some(victim) => cluster.start_again(victim).await?,
             None => cluster.wait_healthy().await?,
         }

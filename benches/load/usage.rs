@@ -2,6 +2,7 @@
 //!
 //! Linux only. Only the process itself is read, not its children.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -44,6 +45,17 @@ pub(crate) fn resident_mib(pids: &[u32]) -> io::Result<f64> {
     pids.iter().map(|pid| resident_bytes(*pid).map(mib)).sum()
 }
 
+/// Like [`resident_mib`], but processes of one binary count its shared pages once.
+pub(crate) fn distinct_mib(pids: &[u32]) -> io::Result<f64> {
+    let (mut private, mut files) = (0, BTreeMap::new());
+    for &pid in pids {
+        private += private_bytes(pid)?;
+        let shared = files.entry(fs::read_link(format!("/proc/{pid}/exe"))?).or_default();
+        *shared = bytes_of(pid, "RssFile")?.max(*shared);
+    }
+    Ok(mib(private + files.values().sum::<u64>()))
+}
+
 pub(crate) fn resident_bytes(pid: u32) -> io::Result<u64> {
     bytes_of(pid, "VmRSS")
 }
@@ -58,15 +70,39 @@ pub(crate) fn private_bytes(pid: u32) -> io::Result<u64> {
     bytes_of(pid, "RssAnon")
 }
 
+/// How often the live threads of these processes have slept.
+pub(crate) fn wake_ups(pids: &[u32]) -> io::Result<u64> {
+    let mut total = 0;
+    for pid in pids {
+        for task in fs::read_dir(format!("/proc/{pid}/task"))? {
+            // The thread may have ended.
+            total += status_figure(&task?.path(), "voluntary_ctxt_switches").unwrap_or(0);
+        }
+    }
+    Ok(total)
+}
+
+/// The TCP segments that all processes have sent.
+pub(crate) fn tcp_segments() -> io::Result<u64> {
+    let snmp = fs::read_to_string("/proc/net/snmp")?;
+    let mut lines = snmp.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
+    let (names, values) = lines.next().zip(lines.next()).ok_or_else(|| unreadable("snmp"))?;
+    let sent = names.zip(values).find(|(name, _)| *name == "OutSegs");
+    sent.and_then(|(_, value)| value.parse().ok()).ok_or_else(|| unreadable("OutSegs"))
+}
+
 fn bytes_of(pid: u32, figure: &str) -> io::Result<u64> {
-    let path = Path::new("/proc").join(pid.to_string()).join("status");
-    let status = fs::read_to_string(path)?;
-    let kibibytes = status
+    Ok(status_figure(&Path::new("/proc").join(pid.to_string()), figure)? * 1024)
+}
+
+fn status_figure(task: &Path, figure: &str) -> io::Result<u64> {
+    let status = fs::read_to_string(task.join("status"))?;
+    let number = status
         .lines()
         .find_map(|line| line.strip_prefix(figure)?.strip_prefix(':'))
         .and_then(|rest| rest.split_whitespace().next())
         .and_then(|number| number.parse::<u64>().ok());
-    kibibytes.map(|kibibytes| kibibytes * 1024).ok_or_else(|| unreadable(figure))
+    number.ok_or_else(|| unreadable(figure))
 }
 
 /// The live threads whose name begins with `prefix`, by name, each with its time on a CPU.

@@ -5,23 +5,12 @@
 
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use prost::Message;
-use tollgate_tests::rls;
 
+use crate::cluster::round::{LIMIT, clients};
 use crate::load::bodies::Bodies;
 use crate::load::method::Method;
 
-/// The clients.
-pub(super) const KEYS: u32 = 100_000;
-
-/// Hits an hour for each.
-const LIMIT: i32 = 1_000_000;
-
 const HOUR_SECONDS: i32 = 3_600;
-
-/// Tollgate's configuration of the limit.
-pub(super) fn tollgate_limits() -> String {
-    format!("limits:\n  hourly: {{by: [client], rate: {LIMIT}/h, algorithm: fixed_window}}\n")
-}
 
 /// The limit for envoyproxy/ratelimit, which then gets the very same messages.
 pub(super) fn ratelimit_limits() -> String {
@@ -34,26 +23,6 @@ descriptors:
       - {{key: client, rate_limit: {{unit: hour, requests_per_unit: {LIMIT}}}}}
 "
     )
-}
-
-fn clients() -> impl Iterator<Item = String> {
-    (0..KEYS).map(|number| format!("client-{number}"))
-}
-
-/// Envoy's protocol. An answer without a limit would mean that nothing was counted.
-pub(super) const RLS: Method = Method {
-    code: |message| {
-        let response = tollgate_proto::rls::RateLimitResponse::decode(message)?;
-        let is_counted = response.statuses.first().is_some_and(|one| one.current_limit.is_some());
-        Ok(if is_counted { response.overall_code() } else { Code::Unknown })
-    },
-    ..crate::load::method::RLS
-};
-
-pub(super) fn rls_requests() -> Bodies {
-    let request =
-        |name: String| rls::request("tollgate", &[("limit", "hourly"), ("client", &name)]);
-    Bodies::encode(clients().map(request))
 }
 
 #[derive(Message)]

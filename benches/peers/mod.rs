@@ -3,12 +3,16 @@
 //! It measures decision services, and then proxies as `bench edge` does. A peer that the machine
 //! lacks is skipped by name. It does not keep results and does not say whether they are good.
 
-mod decisions;
 mod messages;
 mod servers;
 
+use std::num::NonZeroUsize;
+
 use clap::{Parser, ValueEnum};
 
+use crate::cluster::nodes::GROUPS;
+use crate::cluster::round::Lineup;
+use crate::cluster::round::service::Load;
 use crate::edge;
 use crate::load::report::Report;
 
@@ -37,10 +41,21 @@ enum Part {
 
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
     if arguments.only != Some(Part::Proxies) {
-        decisions::measure(&arguments.options, report).await?;
+        measure_decisions(&arguments.options, report).await?;
     }
     if arguments.only != Some(Part::Decisions) {
         edge::measure_proxies(&arguments.options, report).await?;
     }
     Ok(())
+}
+
+async fn measure_decisions(options: &edge::Options, report: &mut Report) -> anyhow::Result<()> {
+    let edge::Options { rounds, seconds, .. } = *options;
+    report.note(format!("decisions: {rounds} rounds of {seconds:?}"));
+    let (mut lineup, binary) = (Lineup::default(), &options.binary.path);
+    lineup.add_nodes("Tollgate", binary, NonZeroUsize::MIN, GROUPS).await?;
+    lineup.add_durable(binary, NonZeroUsize::MIN, GROUPS).await?;
+    let mut peers = servers::start(report).await?;
+    lineup.services.append(&mut peers.services);
+    lineup.measure(Load::value_variants(), rounds, seconds, report).await
 }

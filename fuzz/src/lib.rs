@@ -16,6 +16,7 @@ mod http1;
 mod json;
 mod jwt;
 mod keys;
+mod link;
 mod native;
 mod native_fixture;
 mod native_json;
@@ -37,6 +38,7 @@ pub use edge::edge;
 pub use json::json;
 pub use jwt::jwt;
 pub use keys::keys;
+pub use link::link;
 pub use native::native;
 pub use native_json::native_json;
 pub use path::path;
@@ -52,7 +54,7 @@ pub use xfcc::xfcc;
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.
-pub const TARGETS: [(&str, Target); 19] = [
+pub const TARGETS: [(&str, Target); 20] = [
     ("rls", rls),
     ("json", json),
     ("ratelimit", ratelimit),
@@ -72,4 +74,5 @@ pub const TARGETS: [(&str, Target); 19] = [
     ("check_view", check_view),
     ("upstream_response", upstream_response),
     ("usage", usage),
+    ("link", link),
 ];

@@ -26,7 +26,7 @@ const MEMBERSHIP_MAX: usize = 2 * MEMBERS_MAX;
 /// A peer's message is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid message from a cluster member: {0}")]
-pub(crate) struct MalformedError(pub(crate) &'static str);
+pub struct MalformedError(pub(crate) &'static str);
 
 pub(crate) fn log_id(id: &LogId) -> message::LogId {
     message::LogId { term: id.leader_id.term, index: id.index }

@@ -12,13 +12,13 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use openraft::network::{RPCOption, RaftNetworkV2 as _};
 use openraft::raft::VoteRequest;
 use openraft::{Instant as _, ServerState};
-use openraft_rt::{AsyncRuntime as _, WatchReceiver as _};
+use openraft_rt::AsyncRuntime as _;
 use rand::Rng as _;
 
 use crate::group::Group;
 use crate::network::NetworkFactory;
 use crate::runtime::Runtime;
-use crate::types::{Instant, Membership, NodeId, RaftVote};
+use crate::types::{Instant, Membership, NodeId, RaftVote, is_quorum};
 
 /// Longest sleep before a follower computes its election deadline again.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -31,7 +31,7 @@ pub(crate) async fn run_timers(group: Arc<Group>, factory: NetworkFactory) {
     if is_sole_voter.await.unwrap_or(false) && !group.is_below_floor() {
         let _ = raft.trigger().elect(false).await;
     }
-    let mut metrics = raft.server_metrics();
+    let mut metrics = group.role.clone();
     loop {
         let current = metrics.borrow_and_update().clone();
         if current.state == ServerState::Leader {
@@ -58,18 +58,31 @@ struct Role<'a> {
 impl Role<'_> {
     async fn follow(&self) {
         loop {
-            let jitter = f64::from(Runtime::thread_rng().next_u32()) / f64::from(u32::MAX);
+            let mut jitter = f64::from(Runtime::thread_rng().next_u32()) / f64::from(u32::MAX);
             let since = Instant::now();
-            let deadline = || self.group.election_deadline(since, jitter);
-            while Instant::now() < deadline() {
+            let deadline = |jitter| self.group.election_deadline(since, jitter);
+            while Instant::now() < deadline(jitter) {
                 // The deadline also moves closer, when a shorter round trip is measured.
-                let left = deadline().saturating_duration_since(Instant::now());
-                self.group.timing.sleep(left.min(RECHECK_INTERVAL)).await;
+                let left = deadline(jitter).saturating_duration_since(Instant::now());
+                tokio::select! {
+                    biased;
+                    () = self.group.timing.sleep(left.min(RECHECK_INTERVAL)) => {}
+                    () = self.group.timing.election_due.notified(), if self.vote.committed => {
+                        // The groups last heard of their leader at slightly different times.
+                        if Instant::now() + self.group.timing.heartbeat() >= deadline(0.0) {
+                            jitter = 0.0;
+                        }
+                    }
+                }
             }
             let Some(_campaign) = self.group.start_campaign() else { continue };
+            // The leader probably led other groups too, and callers wait for the last election.
+            if self.vote.committed {
+                self.group.timing.election_due.notify_waiters();
+            }
             // A leader or a better candidate may have turned up during the pre-vote.
-            if self.wins_pre_vote().await && Instant::now() >= deadline() {
-                let _ = self.group.raft().trigger().elect(false).await;
+            if self.wins_pre_vote().await && Instant::now() >= deadline(jitter) {
+                self.group.stand().await;
             }
         }
     }
@@ -101,10 +114,4 @@ impl Role<'_> {
         }
         true
     }
-}
-
-/// Whether the voters that match are a majority of each configuration.
-pub(crate) fn is_quorum(members: &Membership, matches: impl Fn(NodeId) -> bool) -> bool {
-    let mut configs = members.membership().get_joint_config().iter();
-    configs.all(|voters| voters.iter().filter(|id| matches(**id)).count() > voters.len() / 2)
 }

@@ -17,7 +17,6 @@ use tollgate_core::time::{Clock, Monotonic, saturating_nanos};
 use tollgate_proto::peer::{self as message, Follows, Heartbeat, HeartbeatId};
 
 use crate::codec;
-use crate::election::is_quorum;
 use crate::group::{Group, GroupId, GroupSlot, Lead, REFRESH_INTERVAL};
 use crate::machine::ClusterMembership;
 use crate::meta::{Incarnation, LEVEL_OF_REPLICAS, META_GROUP};
@@ -25,7 +24,7 @@ use crate::network::NetworkFactory;
 use crate::progress::{Freshness, LeaderCommit};
 use crate::task::spawn_until;
 use crate::timing::HEARTBEATS_MIN;
-use crate::types::NodeId;
+use crate::types::{NodeId, is_quorum};
 
 /// How long a node's groups must stay as they are until it is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
@@ -106,7 +105,7 @@ impl Heartbeats {
     fn leads(&self, must_refresh: bool) -> Vec<(Arc<Group>, Lead)> {
         let replicas = self.slots.iter().filter_map(|slot| slot.replica());
         let lead = |group: Arc<Group>| {
-            let lead = group.lead();
+            let lead = group.lead().inspect(|lead| group.log().set_replicated(lead.replicated));
             let is_needed = match &lead {
                 Some(lead) => must_refresh || !group.is_acked(lead),
                 // Heartbeats to a minority would keep it from electing a leader that has a majority
@@ -134,6 +133,7 @@ impl Heartbeats {
         let to_message = |(group, lead): &(Arc<Group>, Lead)| message::Lead {
             group: group.id(),
             term: lead.term,
+            replicated: lead.replicated,
             committed: lead.committed.filter(|_| lead.followers.contains(&to.id)),
         };
         let leads: Vec<_> = led.iter().map(to_message).collect();
@@ -169,12 +169,14 @@ impl Heartbeats {
         let Heartbeat { id, leads, received, follows, leader_commit, held, .. } = heartbeat;
         let slot = |group: GroupId| self.slots.get(group as usize);
         let is_member = self.membership.spec().member(from).is_some();
-        let accept = |&message::Lead { group, term, committed }: &message::Lead| {
+        let accept = |&message::Lead { group, term, committed, replicated }: &message::Lead| {
             let slot = slot(group).filter(|_| is_member)?;
             slot.announce_leader(from, term);
-            slot.replica()?
-                .accept_heartbeat(from, term, committed?)
-                .then_some(Follows { group, term })
+            let replica = slot.replica()?;
+            replica.accept_heartbeat(from, term, committed?).then(|| {
+                replica.log().set_replicated(replicated);
+                Follows { group, term }
+            })
         };
         let accepted = leads.iter().take(self.slots.len()).filter_map(accept).collect();
         if let Some(link) = self.links.lock().get_mut(&from) {

@@ -27,6 +27,7 @@ mod testing;
 mod timing;
 mod transfer;
 pub mod types;
+mod watch;
 
 #[cfg(test)]
 mod sim;

@@ -1,4 +1,5 @@
-//! The runtime that openraft runs on: tokio, with randomness that a simulation can seed.
+//! The runtime that openraft runs on: tokio, with a cheaper watch channel, and with randomness that
+//! a simulation can seed.
 //!
 //! openraft draws election timeouts from its runtime. In a simulation these draws have to follow
 //! from one seed, which a task hands to the tasks that it spawns; everywhere else they are the
@@ -59,7 +60,7 @@ impl AsyncRuntime for Runtime {
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = TimerRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Watch = crate::watch::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tollgate_core::time::saturating_nanos;
 
@@ -41,6 +42,8 @@ pub struct Timing {
     is_idle: AtomicBool,
     /// The time of the first heartbeat.
     origin: OnceLock<Instant>,
+    /// Ends the random wait of the groups that have lost their leader.
+    pub(crate) election_due: Notify,
 }
 
 impl Timing {
@@ -89,8 +92,13 @@ impl Timing {
     }
 
     fn heartbeat_before(&self, end: Instant) -> Instant {
+        self.round_down(end, self.period())
+    }
+
+    /// The last multiple of `period` since the first heartbeat that is not after `end`.
+    pub(crate) fn round_down(&self, end: Instant, period: Duration) -> Instant {
         let elapsed = end.saturating_duration_since(*self.origin.get_or_init(now));
-        end - Duration::from_nanos(saturating_nanos(elapsed) % saturating_nanos(self.period()))
+        end - Duration::from_nanos(saturating_nanos(elapsed) % saturating_nanos(period))
     }
 
     /// The election timeout. A candidate waits once to twice this long between attempts.
@@ -122,7 +130,7 @@ impl Timing {
 }
 
 #[expect(clippy::disallowed_methods, reason = "it is the runtime's time, which timers use")]
-fn now() -> Instant {
+pub(crate) fn now() -> Instant {
     Instant::now()
 }
 

@@ -112,3 +112,9 @@ pub(crate) fn is_unsent_recovery(vote: Option<RaftVote>, last: Option<LogId>) ->
 pub fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderIdOf::<TypeConfig>::new(term), index)
 }
+
+/// Whether the voters that match are a majority of each configuration.
+pub(crate) fn is_quorum(members: &Membership, matches: impl Fn(NodeId) -> bool) -> bool {
+    let mut configs = members.membership().get_joint_config().iter();
+    configs.all(|voters| voters.iter().filter(|id| matches(**id)).count() > voters.len() / 2)
+}

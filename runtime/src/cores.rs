@@ -6,26 +6,25 @@
 //! kernel's own hashing would load one core with most of them. Limits and eviction are in
 //! `connections.rs`.
 
+mod worker;
+
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
-use tokio::runtime::LocalOptions;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use self::worker::Worker;
 use crate::connections::{Connection, Connections, EvictionPolicy};
 use crate::drain::DrainSignal;
 use crate::events::{self, log};
+use crate::host::Host;
 use crate::log_throttle::LogThrottle;
 use crate::stream::{AsyncListener, Listener, Peer, StdStream, Stream};
-use crate::time_slice::{self, Owner};
-use crate::wake_batch;
 
 /// Accepted connections that may wait for a core to take them.
 const PENDING_MAX: usize = 1_024;
@@ -82,7 +81,7 @@ impl BoxServe {
 /// The running cores.
 #[derive(Debug)]
 pub struct Cores {
-    threads: Vec<JoinHandle<()>>,
+    workers: Vec<Worker>,
     acceptors: Vec<Arc<Acceptor>>,
     closing: CancellationToken,
 }
@@ -144,51 +143,45 @@ impl Cores {
         options: Options,
         make: impl Fn(usize) -> BoxServe + Send + Sync + 'static,
     ) -> io::Result<Self> {
-        Self::shared(options, 1, Box::new(move |index| vec![make(index)]))
+        Self::start_on(None, options, make)
+    }
+
+    /// Like [`Cores::start`], with the first core on `host` if there is one.
+    ///
+    /// # Errors
+    /// As of [`Cores::start`].
+    pub fn start_on(
+        host: Option<Host>,
+        options: Options,
+        make: impl Fn(usize) -> BoxServe + Send + Sync + 'static,
+    ) -> io::Result<Self> {
+        Self::shared(options, 1, host, Box::new(move |index| vec![make(index)]))
     }
 
     /// Starts threads shared by several listeners. `make` runs on each thread and returns one
-    /// handler per listener, in order.
+    /// handler per listener, in order. The first core runs on `host`, if there is one.
     ///
     /// # Errors
     /// As of [`Cores::start`].
     pub fn shared(
         options: Options,
         listeners: usize,
+        mut host: Option<Host>,
         make: Box<dyn Fn(usize) -> Vec<BoxServe> + Send + Sync>,
     ) -> io::Result<Self> {
         let make = Arc::new(make);
         let closing = CancellationToken::new();
-        let (mut threads, mut cores) = (Vec::new(), Vec::new());
+        let (mut workers, mut cores) = (Vec::new(), Vec::new());
         for index in 0..options.count.max(1) {
             let (sender, receiver) = mpsc::channel(PENDING_MAX);
             let (make, closing) = (Arc::clone(&make), closing.clone());
-            let (ready_tx, ready_rx) = std::sync::mpsc::sync_channel(1);
-            let runtime = move || -> io::Result<()> {
-                let mut builder = tokio::runtime::Builder::new_current_thread();
-                let runtime = builder.enable_all().build_local(LocalOptions::default())?;
-                let serve = make(index);
-                // The starting thread waits for this.
-                let _ = ready_tx.send(());
-                runtime.block_on(run_core(&serve, receiver, closing, options.drain_max));
-                Ok(())
-            };
-            let thread = std::thread::Builder::new()
-                .name(format!("{}-{index}", options.name))
-                .spawn(move || {
-                    if let Err(error) = runtime() {
-                        log!(events::CORE_FAILED, index, %error, "cannot start a worker thread");
-                    }
-                })?;
-            if ready_rx.recv().is_err() {
-                return Err(io::Error::other(format!("cannot start worker thread {index}")));
-            }
-            threads.push(thread);
+            let make = move || make(index);
+            workers.push(Worker::start(options, index, host.take(), make, receiver, closing)?);
             cores.push(CoreHandle { sender, open: Arc::default() });
         }
         let all = Connections::new(listeners, options.connections_max, options.eviction);
         let acceptors = Acceptor::per_listener(&all, &cores.into());
-        Ok(Self { threads, acceptors, closing })
+        Ok(Self { workers, acceptors, closing })
     }
 
     /// The first listener's acceptor; usually the only one.
@@ -205,11 +198,7 @@ impl Cores {
     /// Connections accepted until then are served.
     pub fn join(self) {
         self.closing.cancel();
-        for thread in self.threads {
-            if thread.join().is_err() {
-                log!(events::CORE_PANICKED, "a worker thread panicked; please report this bug");
-            }
-        }
+        self.workers.into_iter().for_each(Worker::join);
     }
 }
 
@@ -336,57 +325,6 @@ impl Acceptor {
                 "connection rejected: the listener is at capacity"
             );
         }
-    }
-}
-
-/// Runs one core: serves connections until shutdown, then waits for them up to the drain timeout.
-async fn run_core(
-    serve: &[BoxServe],
-    mut receiver: mpsc::Receiver<NewConnection>,
-    closing: CancellationToken,
-    drain_max: Duration,
-) {
-    // Ends with the core's runtime, when no task is left that it could wake.
-    let background = TaskTracker::new();
-    background.spawn_local(wake_batch::serve());
-    background.spawn_local(time_slice::serve());
-    let connections = TaskTracker::new();
-    let spawn = |NewConnection { stream, peer, listener, open }: NewConnection| {
-        let (Ok(stream), Some(serve)) = (stream.into_tokio(), serve.get(listener)) else { return };
-        let tracker = open.tracker.clone();
-        let owner = Owner::unique();
-        // Anything created for its calls inherits the owner.
-        owner.set_current();
-        let mut connection = serve.0(stream, peer, tracker.clone());
-        let task = connections.spawn_local(async move {
-            let owned = poll_fn(|cx| {
-                owner.set_current();
-                connection.as_mut().poll(cx)
-            });
-            owned.await;
-            drop(connection);
-            drop(open);
-        });
-        tracker.set_task(task.abort_handle());
-    };
-    loop {
-        let incoming = tokio::select! {
-            () = closing.cancelled() => break,
-            incoming = receiver.recv() => incoming,
-        };
-        let Some(incoming) = incoming else { break };
-        spawn(incoming);
-    }
-    while let Ok(incoming) = receiver.try_recv() {
-        spawn(incoming);
-    }
-    connections.close();
-    if tokio::time::timeout(drain_max, connections.wait()).await.is_err() {
-        log!(
-            events::DRAIN_CUT_OFF,
-            connections = connections.len(),
-            "graceful shutdown timed out; closing the remaining connections"
-        );
     }
 }
 

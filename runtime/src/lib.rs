@@ -14,6 +14,7 @@ pub mod event;
 pub mod events;
 pub mod fair_queue;
 pub mod files;
+pub mod host;
 pub mod io_timeout;
 pub mod listen;
 pub mod log_throttle;

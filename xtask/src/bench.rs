@@ -31,7 +31,7 @@ const DRIVERS: [&str; 13] = [
 ];
 
 /// The drivers that can compare two binaries of Tollgate.
-const PAIRED: [&str; 4] = ["rls", "edge", "failover", "scale"];
+const PAIRED: [&str; 5] = ["rls", "edge", "cluster", "failover", "scale"];
 
 /// The argument that names the other binary.
 const AGAINST: &str = "--against";
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(check("rls", &["--rounds", "3", "--against", &own]), None);
         assert_eq!(check("edge", &[&format!("--against={own}")]), None);
         for (name, args, why) in [
-            ("cluster", &["--against", &own] as &[&str], "only rls, edge"),
+            ("lease", &["--against", &own] as &[&str], "only rls, edge"),
             ("rls", &["--against"], "needs the path"),
             ("rls", &["--against", "no/such/binary"], "no binary at no/such/binary"),
         ] {

@@ -9,6 +9,10 @@ use tollgate_core::traffic::BestNodes;
 
 use super::endpoint::Endpoint;
 
+/// How many more calls than other nodes the leader gets at once. Beyond that, batches make
+/// forwarding cheap, and a leader that hangs would hold too many calls.
+const LEADER_CALLS: usize = 8;
+
 /// Endpoints that a call has been sent to.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EndpointSet(u64);
@@ -62,8 +66,8 @@ impl Balancer {
     }
 
     /// Picks the next endpoint: healthy before ejected, unresponsive last; then untried, preferred,
-    /// serving and nearest, and fewest in flight. Ties go round robin. Probes ejected endpoints
-    /// that are due.
+    /// serving and nearest, and fewest in flight, with a bonus for the leader. Ties go round robin.
+    /// Probes ejected endpoints that are due.
     pub(super) fn pick(
         &self,
         preferred: Option<usize>,
@@ -81,7 +85,8 @@ impl Balancer {
             let is_silent = ejected.is_some_and(|ejected| ejected.is_silent);
             let index = endpoint.index();
             let is_other = preferred != Some(index);
-            let load = (!best.contains(endpoint.node()), endpoint.in_flight());
+            let detour = if endpoint.node().is_leader() { 0 } else { LEADER_CALLS };
+            let load = (!best.contains(endpoint.node()), endpoint.in_flight() + detour);
             (ejected.is_some(), is_silent, tried.contains(index), is_other, load)
         })?;
         // A skipped endpoint loses its turn, or its neighbour would get twice the calls.
@@ -140,6 +145,20 @@ mod tests {
         });
         assert!((0..5).all(|_| any(&balancer) == 1));
         assert_eq!(chosen(&balancer, Some(2), EndpointSet::default()), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn near_leader_gets_the_first_calls() {
+        let balancer = balancer(3);
+        for (endpoint, millis) in balancer.endpoints.iter().zip([80, 1, 2]) {
+            let (node, elapsed) = (endpoint.node(), Duration::from_millis(millis));
+            node.record_check(NodeCheck::Responded { state: NodeState::Serving, elapsed });
+            node.set_leader(millis > 1);
+        }
+        assert!((0..5).all(|_| any(&balancer) == 2));
+        let start = |_| balancer.endpoints[2].start_attempt(None, clock::now(), clock::now());
+        let _busy: Vec<_> = (0..=LEADER_CALLS).map(start).collect();
+        assert_eq!(any(&balancer), 1);
     }
 
     #[tokio::test(start_paused = true)]

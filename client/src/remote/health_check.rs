@@ -89,6 +89,7 @@ async fn check(connector: &Connector, connection: &Connection) -> Option<NodeChe
         // A proxy that forwards no health checks may still forward calls (gRFC A17).
         Ok(Err(status)) => NodeState::reported(status.code() != Code::Unavailable, false),
         Ok(Ok(response)) => {
+            connector.node.set_leader(response.metadata().contains_key(NodeCheck::LEADER_HEADER));
             let is_cut_off = response.metadata().contains_key(NodeCheck::CUT_OFF_HEADER);
             NodeState::reported(*response.get_ref() == SERVING, is_cut_off)
         }

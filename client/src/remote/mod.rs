@@ -52,7 +52,8 @@ use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock,
 /// also measures its round trip. It avoids nodes that are draining, unready or cut off from their
 /// cluster. It uses the nearest of the others, and those within a quarter plus 2 ms of that one.
 ///
-/// Each call uses the one of these with the fewest in flight. Each endpoint has one connection,
+/// Each call uses the one of these with the fewest in flight, except that a lightly loaded leader
+/// of the cluster gets up to eight more than the others. Each endpoint has one connection,
 /// which the first call opens in its own Tokio runtime. The client reconnects when the connection
 /// breaks or that runtime shuts down. If that runtime exists but is not running, calls from other
 /// runtimes fail until a probe has opened a new connection.

@@ -5,7 +5,7 @@
 //! read the results without a lock.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU8, AtomicU32};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32};
 use std::time::Duration;
 
 use super::round_trip;
@@ -88,13 +88,15 @@ pub struct NodeHealth {
     penalty: AtomicU8,
     /// The smoothed time of calls. The unit is coarse, so that fast calls never write to it.
     call_millis: AtomicU32,
+    is_leader: AtomicBool,
 }
 
 impl Default for NodeHealth {
     fn default() -> Self {
-        let (samples, round_trip_micros, timeouts, penalty, call_millis) = Default::default();
+        let (samples, round_trip_micros, timeouts, penalty, call_millis, is_leader) =
+            Default::default();
         let checked = AtomicU8::new(NodeState::Unknown as u8);
-        Self { checked, samples, round_trip_micros, timeouts, penalty, call_millis }
+        Self { checked, samples, round_trip_micros, timeouts, penalty, call_millis, is_leader }
     }
 }
 
@@ -106,6 +108,16 @@ impl NodeHealth {
         let state =
             [Serving, Failing, NotServing, Unreachable].into_iter().find(|it| *it as u8 == checked);
         state.unwrap_or(Unknown).max(if self.penalty() > 0 { Failing } else { Serving })
+    }
+
+    /// Whether the node serves, and its last check had [`NodeCheck::LEADER_HEADER`].
+    pub fn is_leader(&self) -> bool {
+        self.is_leader.load(Relaxed) && self.state() == NodeState::Serving
+    }
+
+    /// Records whether a check had [`NodeCheck::LEADER_HEADER`].
+    pub fn set_leader(&self, is_leader: bool) {
+        self.is_leader.store(is_leader, Relaxed);
     }
 
     /// A number that is higher the more recently the node failed a call.
@@ -185,6 +197,10 @@ impl NodeCheck {
     /// A header in the health response of a member that has no contact with its cluster. Such a
     /// member reports `SERVING`, because it still answers by `on_unavailable`.
     pub const CUT_OFF_HEADER: &str = "tollgate-cut-off";
+
+    /// A header in the health response of a member that leads all groups and has room for all
+    /// calls. Any other member would forward them to it.
+    pub const LEADER_HEADER: &str = "tollgate-leader";
 }
 
 impl NodeState {

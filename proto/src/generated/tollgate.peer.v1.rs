@@ -288,6 +288,51 @@ pub struct NotLeader {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unknown {}
+/// A message on a link: a connection to the peer listener without HTTP/2, which carries the entries
+/// and batches of all counter groups in both directions.
+///
+/// Each frame follows its length, in four bytes with the most significant first. So a link begins
+/// with a zero byte, unlike HTTP/2. The member with the smaller ID connects and sends `hello`, and
+/// the other accepts with an empty frame. Both then send an empty frame each second.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LinkFrame {
+    /// The group of `append`, `appended` or `refused`.
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// Numbers the leader's streams of entries. A group's new stream replaces its last one.
+    #[prost(uint64, tag = "2")]
+    pub stream: u64,
+    #[prost(oneof = "link_frame::Kind", tags = "3, 4, 5, 6, 7, 8")]
+    pub kind: ::core::option::Option<link_frame::Kind>,
+}
+/// Nested message and enum types in `LinkFrame`.
+pub mod link_frame {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "3")]
+        Hello(super::LinkHello),
+        #[prost(message, tag = "4")]
+        Append(super::AppendRequest),
+        /// In the order of the stream's requests.
+        #[prost(message, tag = "5")]
+        Appended(super::AppendResponse),
+        /// Why the stream ends.
+        #[prost(string, tag = "6")]
+        Refused(::prost::alloc::string::String),
+        #[prost(message, tag = "7")]
+        Forward(super::ForwardRequest),
+        #[prost(message, tag = "8")]
+        Forwarded(super::ForwardResponse),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkHello {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub secret: ::prost::bytes::Bytes,
+    /// The route of all the sender's frames. Its group is ignored.
+    #[prost(message, optional, tag = "2")]
+    pub route: ::core::option::Option<Route>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HelloRequest {
     #[prost(string, tag = "1")]
@@ -852,6 +897,13 @@ pub struct PingResponse {
     /// Whether this node guessed the length of an outage, and no majority has confirmed the time yet.
     #[prost(bool, tag = "22")]
     pub is_time_guessed: bool,
+    /// Whether this node accepts a link: see `LinkFrame`.
+    #[prost(bool, tag = "23")]
+    pub accepts_links: bool,
+    /// Whether this node is idle and near enough to lead all groups.
+    /// Absent from versions that always spread them.
+    #[prost(bool, optional, tag = "24")]
+    pub has_room: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Settings {
@@ -961,6 +1013,9 @@ pub struct Lead {
     /// The commit index. If it is absent, the entry only names the leader, and is no heartbeat.
     #[prost(uint64, optional, tag = "3")]
     pub committed: ::core::option::Option<u64>,
+    /// The last index that all followers have; zero if unknown.
+    #[prost(uint64, tag = "4")]
+    pub replicated: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Follows {

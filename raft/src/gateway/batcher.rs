@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::Notify;
 use tollgate_core::time::{Clock, Monotonic};
 
 use super::CallError;
@@ -59,6 +60,8 @@ pub(super) struct BatchContext {
     pub(super) timing: Arc<Timing>,
     pub(super) stats: Arc<GatewayStats>,
     pub(super) leaderless: LeaderlessTimer,
+    /// Cheaper for a batch to wait for than [`GroupHandle::leader_changed`].
+    pub(super) leader_changed: Notify,
 }
 
 /// The batcher of one group.
@@ -81,6 +84,18 @@ impl Batcher {
         let (seqs, in_flight) = (BTreeSet::new(), FuturesUnordered::new());
         let (last_sent, copies) = Default::default();
         Self { context: Arc::new(context), queue, next_seq: 1, seqs, last_sent, in_flight, copies }
+    }
+
+    /// Tells the batches of each change of the leader, for as long as it is polled.
+    pub(super) fn watch_leader(&self) -> impl Future<Output = ()> + use<> {
+        let context = Arc::clone(&self.context);
+        async move {
+            loop {
+                let changed = context.group.leader_changed();
+                context.leader_changed.notify_waiters();
+                changed.await;
+            }
+        }
     }
 
     /// Runs for as long as it is polled.

@@ -4,6 +4,7 @@
 //! number and bytes, so it executes once however often it arrives. Expired calls can be removed
 //! before the first send; afterwards they fail with an unknown outcome.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,10 +64,20 @@ impl InFlightBatch {
     /// Sends and resends the batch until its calls complete.
     pub(super) async fn run(mut self) {
         let (mut target, mut redirects) = (None, 0);
+        let context = Arc::clone(&self.context);
         loop {
-            let changed = self.context.group.leader_changed();
-            let to =
-                target.take().or_else(|| self.context.group.leader().map(|(leader, _)| leader));
+            let mut notified = pin!(context.leader_changed.notified());
+            let leader = context.group.leader();
+            let changed = async {
+                loop {
+                    notified.as_mut().await;
+                    notified.set(context.leader_changed.notified());
+                    if context.group.leader() != leader {
+                        return;
+                    }
+                }
+            };
+            let to = target.take().or(leader.map(|(leader, _)| leader));
             let now = self.context.clock.monotonic();
             if self.context.leaderless.should_fail_fast(to.is_some(), now) && !self.is_in_doubt {
                 return self.fail_all(CallError::NoLeader);
@@ -98,8 +109,8 @@ impl InFlightBatch {
 
     /// Sends the batch to a node and waits until it responds, the leader changes, or all calls
     /// expire.
-    async fn attempt(&mut self, to: NodeId, mut changed: BoxFuture<'static, ()>) -> AttemptResult {
-        let mut attempt = self.send(to);
+    async fn attempt(&mut self, to: NodeId, changed: impl Future<Output = ()>) -> AttemptResult {
+        let (mut attempt, mut changed) = (self.send(to), pin!(changed));
         loop {
             if !self.expire(true) {
                 return AttemptResult::Expired;

@@ -87,7 +87,8 @@ impl Proposer {
         let mut ticker = tokio::time::interval(TICK_INTERVAL);
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticker.reset();
-        let mut changed = self.group.leader_changed();
+        // In a set, it is polled only when it is woken.
+        let mut changed = FuturesUnordered::from_iter([self.group.leader_changed()]);
         let (mut waiting, mut is_due) = (Vec::<Proposal>::new(), false);
         let (mut check_bytes, mut unchecked_bytes) = (self.capacity.check_bytes(), 0);
         let mut linger = pin!(sleep(LINGER));
@@ -116,7 +117,7 @@ impl Proposer {
                     }
                 }
                 () = &mut linger, if !waiting.is_empty() => is_due = true,
-                () = &mut changed => changed = self.group.leader_changed(),
+                _ = changed.next() => changed.push(self.group.leader_changed()),
                 // Tick even when not leading: nothing else signals that a new leader has a quorum,
                 // and an idle group must be initialized too.
                 _ = ticker.tick() => {
@@ -181,7 +182,7 @@ impl Proposer {
         let proposed = self.propose(leadership, &raw);
         let respond = async move {
             // If the caller is gone, free its slot; the entry stays in the log.
-            let result = match select(proposed, Box::pin(responder.closed())).await {
+            let result = match select(proposed, pin!(responder.closed())).await {
                 Either::Left((result, _)) => result,
                 Either::Right(_) => return,
             };

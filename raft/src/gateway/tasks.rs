@@ -21,7 +21,7 @@ use crate::events::{self, log};
 /// Interval for sweeping expired denials.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The tasks of a gateway: two for each group.
+/// The tasks of a gateway: three for each group.
 pub struct GatewayTasks {
     tasks: Vec<(Batcher, Proposer)>,
     denials: Arc<DenialCache>,
@@ -50,6 +50,7 @@ impl GatewayTasks {
             clock: Arc::clone(&parts.clock),
             stats: Arc::clone(stats),
             leaderless: LeaderlessTimer::new(Arc::clone(&parts.timing)),
+            leader_changed: tokio::sync::Notify::new(),
             timing: Arc::clone(&parts.timing),
         };
         let proposer = Proposer {
@@ -75,6 +76,7 @@ impl GatewayTasks {
     async fn supervise(self) {
         let mut tasks = JoinSet::new();
         for (batcher, proposer) in self.tasks {
+            tasks.spawn(batcher.watch_leader());
             tasks.spawn(batcher.run());
             tasks.spawn(proposer.run());
         }

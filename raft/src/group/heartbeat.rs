@@ -37,6 +37,8 @@ pub(crate) struct Lead {
     pub(crate) term: u64,
     /// The commit index; `None` if the group's task may be stuck, so that it must show otherwise.
     pub(crate) committed: Option<u64>,
+    /// The last committed index that all followers have.
+    pub(crate) replicated: u64,
     /// The other voters and the learners.
     pub(crate) followers: Vec<NodeId>,
 }
@@ -62,8 +64,10 @@ impl Group {
         };
         let is_working = metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < silence_max);
         let members = metrics.membership_config.membership().nodes().map(|(id, _)| *id);
+        let matching = metrics.replication.iter().flatten().map(|(_, last)| *last);
         Some(Lead {
             term,
+            replicated: matching.fold(committed, Ord::min).map_or(0, |last| last.index),
             committed: committed.filter(|_| is_working).map(|last| last.index),
             followers: members.filter(|id| *id != metrics.id).collect(),
         })
@@ -135,7 +139,8 @@ impl Group {
     /// The time since a quorum last acknowledged this leader, in either way.
     pub(super) fn quorum_age(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
         // A sole voter needs no acknowledgements.
-        if metrics.membership_config.membership().voter_ids().all(|id| id == metrics.id) {
+        if metrics.membership_config.get_joint_config().iter().flatten().all(|id| *id == metrics.id)
+        {
             return Some(Duration::ZERO);
         }
         let acks = self.acks.lock();

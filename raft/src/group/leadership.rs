@@ -1,11 +1,14 @@
 //! Determines a group's leader from this node's Raft state and its peers' reports.
 
-use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use openraft::metrics::RaftServerMetrics;
 use openraft::raft::AppendEntriesRequest;
-use openraft::{Instant as _, ServerState};
+use openraft::{Instant as _, Raft, ServerState};
 use openraft_rt::WatchReceiver as _;
+use tokio::sync::watch;
 
 use super::{Group, LAG_MAX};
+use crate::machine::StateMachine;
 use crate::types::{Instant, NodeId, TypeConfig};
 
 /// Leases without contact after which the status reports the leader as lost.
@@ -18,6 +21,25 @@ pub(super) struct Contact {
     pub(super) at: Instant,
     /// The leader's commit index.
     pub(super) committed: Option<u64>,
+}
+
+/// A node's vote, state and leader, and the members.
+pub(super) type Role = RaftServerMetrics<TypeConfig>;
+
+/// A node's role, and the task that updates it. openraft's own channel changes with every entry.
+#[inline(never)]
+pub(super) fn watch_role(
+    raft: &Raft<TypeConfig, StateMachine>,
+) -> (watch::Receiver<Role>, BoxFuture<'static, ()>) {
+    let mut metrics = raft.server_metrics();
+    let (sender, role) = watch::channel(metrics.borrow_and_update().clone());
+    let follow = async move {
+        while metrics.changed().await.is_ok() {
+            let new = Role { last_leader_contact: None, ..metrics.borrow_and_update().clone() };
+            sender.send_if_modified(|role| std::mem::replace(role, new) != *role);
+        }
+    };
+    (role, Box::pin(follow))
 }
 
 impl Group {
@@ -58,11 +80,9 @@ impl Group {
     /// Waits until the known leader or the term changes, or the group stops. A leader merely losing
     /// its quorum is not reported.
     pub async fn changed(&self) {
-        let (mut metrics, mut reported) =
-            (self.raft.server_metrics(), self.reported_leader.subscribe());
+        let (mut metrics, mut reported) = (self.role.clone(), self.reported_leader.subscribe());
         // If a stopped group counted as a change each time, a caller's loop would spin.
-        drop(metrics.borrow_and_update());
-        let is_running = !matches!(metrics.changed().now_or_never(), Some(Err(_)));
+        let is_running = metrics.has_changed().is_ok();
         let mut before = None;
         loop {
             let (leader, term) = {

@@ -12,6 +12,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, InitializeError, RaftError};
 use openraft::impls::OneshotResponder;
 use openraft::{Instant as _, Raft, ServerState};
@@ -108,6 +109,7 @@ pub struct Group {
     last_contact: Mutex<Option<Contact>>,
     /// The newest leader that a peer is in contact with, and its term.
     reported_leader: watch::Sender<Option<(NodeId, u64)>>,
+    pub(crate) role: watch::Receiver<leadership::Role>,
     candidacy: Mutex<Candidacy>,
     acks: Mutex<Acks>,
     /// The last entry of a replica that this node has deleted. It votes as if it still had it.
@@ -122,6 +124,7 @@ pub struct Group {
 }
 
 impl Group {
+    /// The group, and the task that updates its `role`.
     pub(crate) fn new(
         id: GroupId,
         raft: Raft<TypeConfig, StateMachine>,
@@ -130,9 +133,11 @@ impl Group {
         timing: Arc<Timing>,
         disk: Arc<DiskHealth>,
         floor: Option<LogId>,
-    ) -> Self {
-        Self {
+    ) -> (Self, BoxFuture<'static, ()>) {
+        let (role, task) = leadership::watch_role(&raft);
+        let group = Self {
             id,
+            role,
             raft,
             machine,
             log,
@@ -147,7 +152,8 @@ impl Group {
             settled: AtomicU64::new(0),
             proposal_lock: tokio::sync::Mutex::default(),
             receiving: Arc::new(Semaphore::new(1)),
-        }
+        };
+        (group, task)
     }
 
     /// The group's id.
@@ -343,7 +349,7 @@ impl Group {
     pub(crate) fn has_voter(&self, id: NodeId) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        metrics.committed_membership_config.voter_ids().any(|voter| voter == id)
+        metrics.committed_membership_config.get_joint_config().iter().any(|it| it.contains(&id))
     }
 
     /// Whether any incarnation of a member votes in the committed or a later membership.

@@ -24,6 +24,8 @@ pub(super) struct Candidacy {
     is_campaigning: bool,
     /// When this node last gave way to another candidate.
     yielded_at: Option<Instant>,
+    /// When this node last stood for election. Its vote shows that only once it is on the disk.
+    stood_at: Option<Instant>,
 }
 
 /// Marks a pre-vote as in flight until it is dropped.
@@ -59,6 +61,12 @@ impl Group {
         candidacy.is_campaigning.then(|| CampaignGuard(self))
     }
 
+    /// Stands for election, after a successful pre-vote.
+    pub(crate) async fn stand(&self) {
+        self.candidacy.lock().stood_at = Some(Instant::now());
+        let _ = self.raft.trigger().elect(false).await;
+    }
+
     /// Lets another member stand for election first.
     pub(crate) fn defer_campaign(&self, delay: Duration) {
         self.candidacy.lock().yielded_at = Some(Instant::now() + delay);
@@ -78,10 +86,16 @@ impl Group {
         response.vote_granted = !self.is_lease_valid()
             && request.last_log_id >= response.last_log_id
             && request.vote >= response.vote;
+        if request.last_log_id < response.last_log_id && !self.is_lease_valid() {
+            // A spare follower often cannot win, and its turn should not be wasted.
+            self.timing.election_due.notify_waiters();
+        }
         // Two candidates whose requests cross would split the vote, so one of them gives way.
         let is_better = (request.last_log_id, request.vote.leader_id.voted_for)
             > (response.last_log_id, *self.raft.node_id());
         let mut candidacy = self.candidacy.lock();
+        response.vote_granted &=
+            candidacy.stood_at.is_none_or(|at| at.elapsed() > self.timing.election() / 2);
         if response.vote_granted && (is_better || !candidacy.is_campaigning) {
             candidacy.yielded_at = Some(Instant::now());
         }

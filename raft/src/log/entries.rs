@@ -4,13 +4,17 @@ use std::collections::VecDeque;
 use std::ops::{Bound, RangeBounds};
 use std::time::Duration;
 
+use bytes::{Bytes, BytesMut};
 use openraft::EntryPayload;
 use tollgate_core::time::{Monotonic, Now};
 
 use crate::types::{Entry, LogId};
 
-/// Per-entry overhead: the slot here and the shared buffer's header.
+/// Per-entry overhead: the slot here, and the unused room of the queue.
 const ENTRY_OVERHEAD: usize = size_of::<StoredEntry>() + 64;
+
+/// Small entries share allocations of this size.
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// Counted for each member that an entry names.
 const MEMBER_OVERHEAD: usize = 256;
@@ -89,6 +93,8 @@ struct StoredEntry {
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     stored: VecDeque<StoredEntry>,
+    /// The unused rest of the newest chunk.
+    chunk: BytesMut,
     bytes: usize,
     purged: Option<LogId>,
     /// The stamp of the purged prefix or the installed snapshot.
@@ -98,7 +104,7 @@ pub(super) struct Entries {
 impl Entries {
     pub(super) fn push(
         &mut self,
-        entry: Entry,
+        mut entry: Entry,
         at: Option<Now>,
         received: Monotonic,
     ) -> Result<(), LogGapError> {
@@ -108,10 +114,25 @@ impl Entries {
         {
             return Err(LogGapError { found, last });
         }
+        if let EntryPayload::Normal(data) = &mut entry.payload {
+            data.0 = self.copy(&data.0);
+        }
         let bytes = entry_size(&entry);
         self.bytes += bytes;
         self.stored.push_back(StoredEntry { entry, bytes, received, at });
         Ok(())
+    }
+
+    /// The original would keep its whole network buffer, or a page among short-lived allocations.
+    fn copy(&mut self, data: &[u8]) -> Bytes {
+        if data.len() > CHUNK_BYTES / 4 {
+            return Bytes::copy_from_slice(data);
+        }
+        if data.len() > self.chunk.capacity() {
+            self.chunk = BytesMut::with_capacity(CHUNK_BYTES);
+        }
+        self.chunk.extend_from_slice(data);
+        self.chunk.split().freeze()
     }
 
     /// Drops every entry after `last`; all without one.
@@ -134,6 +155,9 @@ impl Entries {
                 self.base_stamp = Stamp { at, received: stored.received };
             }
             self.stored.pop_front();
+        }
+        if self.stored.len() < self.stored.capacity() / 8 {
+            self.stored.shrink_to_fit();
         }
         if self.purged.is_none_or(|purged| purged.index < upto.index) {
             self.purged = Some(upto);

@@ -194,3 +194,16 @@ fn snapshot_time_overrides_covered_entries() {
         assert_eq!(entries.stamp(), installed);
     }
 }
+
+#[test]
+fn entry_keeps_no_network_buffer() {
+    let (mut entries, buffer) =
+        (Entries::default(), Bytes::from_iter((0..=250).cycle().take(1 << 20)));
+    let slices = || (0..60).map(|at| EntryPayload::Normal(Data(buffer.slice(at..at * 300))));
+    for (index, payload) in (0..).zip(slices()) {
+        let entry = Entry { log_id: log_id(1, index), payload };
+        entries.push(entry, None, Monotonic::default()).unwrap();
+    }
+    assert!(buffer.is_unique());
+    assert!(entries.range(..).into_iter().map(|entry| entry.payload).eq(slices()));
+}

@@ -47,6 +47,8 @@ struct Shared {
 struct State {
     vote: Option<RaftVote>,
     entries: Entries,
+    /// The last index that all members have, according to the leader.
+    replicated: u64,
     /// When entries were loaded from disk; their real arrival time is unknown.
     loaded_at: Option<Monotonic>,
     /// The time recovered after loading.
@@ -144,6 +146,17 @@ impl MemoryLog {
     pub fn purgeable(&self, retention: &Retention) -> Option<Purgeable> {
         let now = self.shared.clock.monotonic();
         self.shared.state.lock().entries.purgeable(retention, now)
+    }
+
+    /// The last index that no member needs from this one, unless it is purged.
+    pub(crate) fn replicated(&self) -> Option<u64> {
+        let state = self.shared.state.lock();
+        let purged = state.entries.purged().map_or(0, |purged| purged.index);
+        (state.replicated > purged).then_some(state.replicated)
+    }
+
+    pub(crate) fn set_replicated(&self, index: u64) {
+        self.shared.state.lock().replicated = index;
     }
 
     pub(crate) fn push(&self, entries: impl IntoIterator<Item = Entry>) -> Result<(), LogGapError> {

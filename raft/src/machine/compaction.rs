@@ -7,7 +7,7 @@ use openraft::{Config, Raft, SnapshotPolicy};
 use openraft_rt::WatchReceiver as _;
 
 use super::StateMachine;
-use crate::log::{MemoryLog, Purgeable, Retention};
+use crate::log::{MemoryLog, Retention};
 use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
 use crate::types::{NodeId, TypeConfig};
@@ -17,6 +17,9 @@ pub const COMPACTION_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Purging less than this fraction of the minimum retained size is skipped, unless overdue.
 const PURGE_MIN_DIVISOR: usize = 2;
+
+/// The size from which a log drops the entries that all members have, whatever their age.
+const REPLICATED_BYTES_MIN: usize = 512 << 10;
 
 /// Timeout for openraft to record the snapshot; the next check retries.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,6 +43,14 @@ pub(crate) async fn run_compaction(
 ) {
     loop {
         timing.sleep(COMPACTION_INTERVAL).await;
+        let applied = raft.metrics().borrow_watched().last_applied.map(|last| last.index);
+        if log.stats().bytes > REPLICATED_BYTES_MIN
+            && let Some(upto) = log.replicated().min(applied)
+            && followers_before(&raft, upto).is_empty()
+            && compact(&raft, upto).await.is_err()
+        {
+            return;
+        }
         let Some(purgeable) = log.purgeable(&retention) else { continue };
         let lagging = followers_before(&raft, purgeable.upto);
         let sent = lagging.iter().filter_map(|id| snapshots.sent(*id)).map(|sent| sent.bytes);
@@ -53,7 +64,7 @@ pub(crate) async fn run_compaction(
         if is_little && !purgeable.is_overdue {
             continue;
         }
-        if compact(&raft, purgeable).await.is_err() {
+        if compact(&raft, purgeable.upto).await.is_err() {
             return;
         }
     }
@@ -71,11 +82,7 @@ fn followers_before(raft: &Raft<TypeConfig, StateMachine>, index: u64) -> Vec<No
 }
 
 /// Fails when the group has ended.
-async fn compact(
-    raft: &Raft<TypeConfig, StateMachine>,
-    purgeable: Purgeable,
-) -> Result<(), GroupStopped> {
-    let upto = purgeable.upto;
+async fn compact(raft: &Raft<TypeConfig, StateMachine>, upto: u64) -> Result<(), GroupStopped> {
     raft.trigger().snapshot().await.map_err(|_| GroupStopped)?;
     let is_covered = |metrics: &openraft::RaftMetrics<TypeConfig>| {
         metrics.snapshot.is_some_and(|last| last.index >= upto)

@@ -7,31 +7,33 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::TryFutureExt as _;
-use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use futures_util::stream::{Stream, StreamExt as _};
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use prost::Message as _;
-use tokio::sync::mpsc;
-use tokio::time::Sleep;
+use tokio::time::{Instant, Sleep};
 use tollgate_proto::peer as message;
-use tonic::{Response, Status};
 
+use super::append_wire::Wire;
 use super::client::unreachable;
-use super::commit_delay::CommitDelay;
 use super::convert;
+use super::followers::PERIOD;
+use super::link::Appended;
+use super::pacing::Paced;
 use super::peer::Peer;
-use crate::timing::Timing;
+use crate::timing::{self, Timing};
 use crate::types::TypeConfig;
 
 /// Maximum requests in flight: as many as openraft queues for a stream on the follower.
 pub(super) const IN_FLIGHT_MAX: usize = 64;
 
-/// Bytes in flight beyond which no request is sent. This bounds the memory per follower.
-const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
+/// Bytes in flight beyond which no request is sent. This bounds the memory per follower, and
+/// how long other groups wait behind a backlog.
+const IN_FLIGHT_BYTES_MAX: usize = 2 << 20;
 
 /// The bound on bytes in flight until the first response, so that attempts to reach a dead peer
 /// cost little.
@@ -42,146 +44,131 @@ pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type StreamItem = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// Streams `first` and `input` to the peer, and returns the responses.
-pub(super) fn open_append_stream<S>(
-    peer: &Peer,
-    timing: &Timing,
-    route: message::Route,
-    first: &AppendEntriesRequest<TypeConfig>,
-    input: S,
-) -> AppendStream<S>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-{
-    let input = CommitDelay::new(input, route.group);
-    let mut first = convert::append(first);
-    first.route = Some(route);
-    let (requests, mut to_send) = mpsc::channel(IN_FLIGHT_MAX);
-    let in_flight = VecDeque::from([first.encoded_len()]);
-    let _ = requests.try_send(first);
-    let body = stream::poll_fn(move |cx| to_send.poll_recv(cx));
-    // Later requests do not wait a round trip for the peer to accept the stream.
-    let mut client = peer.bulk();
-    let accepted = async move { client.append(body).await.map(Response::into_inner) };
-    let responses = accepted.try_flatten_stream().boxed();
-    let response_timeout = timing.timeout(RESPONSE_TIMEOUT);
-    AppendStream {
-        bytes_max: INITIAL_BYTES_MAX,
-        input: Some(input),
-        requests: Some(requests),
-        responses,
-        in_flight,
-        response_timeout,
-        timeout: Box::pin(tokio::time::sleep(response_timeout)),
-        is_done: false,
-    }
-}
-
+/// The responses to a stream of requests.
 pub(super) struct AppendStream<S> {
-    input: Option<CommitDelay<S>>,
-    requests: Option<mpsc::Sender<message::AppendRequest>>,
-    responses: BoxStream<'static, Result<message::AppendResponse, Status>>,
+    peer: Arc<Peer>,
+    route: message::Route,
+    input: Paced<S>,
+    wire: Option<Wire>,
     bytes_max: usize,
-    /// The size of each request in flight.
-    in_flight: VecDeque<usize>,
+    in_flight: VecDeque<Sent>,
     response_timeout: Duration,
     timeout: Pin<Box<Sleep>>,
     is_done: bool,
 }
 
-impl<S> AppendStream<S>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-{
-    /// Sends what may be sent.
-    fn send(&mut self, cx: &mut Context<'_>) {
-        while self.in_flight.len() < IN_FLIGHT_MAX
-            && self.in_flight.iter().sum::<usize>() < self.bytes_max
-        {
-            let Some(input) = &mut self.input else { return };
-            match input.poll_next_unpin(cx) {
-                Poll::Pending => return,
-                Poll::Ready(None) => {
-                    self.input = None;
-                    self.requests = None;
-                    return;
-                }
-                Poll::Ready(Some(request)) => {
-                    let request = convert::append(&request);
-                    if self.in_flight.is_empty() {
-                        self.reset_timeout();
-                    }
-                    self.in_flight.push_back(request.encoded_len());
-                    // The channel cannot be full: it holds only in-flight requests. If its receiver
-                    // is gone, the responses end too.
-                    if let Some(requests) = &self.requests {
-                        let _ = requests.try_send(request);
-                    }
-                }
+/// A request in flight.
+struct Sent {
+    bytes: usize,
+    at: Instant,
+    has_entries: bool,
+}
+
+impl<S> AppendStream<S> {
+    /// Streams `first` and `input` to the peer.
+    pub(super) fn open(
+        peer: Arc<Peer>,
+        timing: &Timing,
+        route: message::Route,
+        first: &AppendEntriesRequest<TypeConfig>,
+        input: Paced<S>,
+    ) -> Self {
+        let response_timeout = timing.timeout(RESPONSE_TIMEOUT);
+        let mut stream = Self {
+            peer,
+            route,
+            input,
+            wire: None,
+            bytes_max: INITIAL_BYTES_MAX,
+            in_flight: VecDeque::new(),
+            response_timeout,
+            timeout: Box::pin(tokio::time::sleep(response_timeout)),
+            is_done: false,
+        };
+        stream.send(first);
+        stream
+    }
+
+    fn has_room(&self) -> bool {
+        self.in_flight.len() < IN_FLIGHT_MAX
+            && self.in_flight.iter().map(|sent| sent.bytes).sum::<usize>() < self.bytes_max
+    }
+
+    fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) {
+        let (request, at) = (convert::append(request), timing::now());
+        if self.in_flight.is_empty() {
+            self.timeout.as_mut().reset(at + self.response_timeout);
+            self.input.follower.iter().for_each(|follower| follower.on_sent(at));
+            // Only now can no request overtake another.
+            if !matches!(self.wire, Some(Wire::Link(_))) {
+                self.wire = Wire::link(&self.peer, &self.route).or(self.wire.take());
             }
         }
+        let (bytes, has_entries) = (request.encoded_len(), !request.entries.is_empty());
+        self.in_flight.push_back(Sent { bytes, at, has_entries });
+        self.wire.get_or_insert_with(|| Wire::grpc(&self.peer, &self.route)).send(request);
     }
 
-    /// Restarts the response timeout.
-    fn reset_timeout(&mut self) {
-        self.timeout.as_mut().reset(tokio::time::sleep(self.response_timeout).deadline());
-    }
-
-    fn on_response(&mut self, response: message::AppendResponse) -> StreamItem {
-        self.in_flight.pop_front();
-        self.reset_timeout();
-        let result =
-            convert::read_append_response(response).map_err(|malformed| unreachable(&malformed));
-        // No responses follow a mismatch.
-        self.is_done = !matches!(result, Ok(Ok(_)));
-        self.bytes_max = IN_FLIGHT_BYTES_MAX;
-        result
-    }
-
-    fn fail(&mut self, reason: &dyn std::fmt::Display) -> Poll<Option<StreamItem>> {
+    fn on_response(&mut self, response: Appended) -> StreamItem {
+        // No responses follow a failure or a mismatch.
         self.is_done = true;
-        Poll::Ready(Some(Err(unreachable(reason))))
+        let response = response.map_err(|reason| unreachable(&reason))?;
+        let result = convert::read_append_response(response).map_err(|it| unreachable(&it))?;
+        (self.is_done, self.bytes_max) = (result.is_err(), IN_FLIGHT_BYTES_MAX);
+        let (sent, now) = (self.in_flight.pop_front(), timing::now());
+        if !self.in_flight.is_empty() {
+            self.timeout.as_mut().reset(now + self.response_timeout);
+        }
+        if let Some(follower) = &self.input.follower {
+            // Only entries wait for the follower's disk. One long stall must be forgotten soon.
+            if let Some(sent) = sent.filter(|sent| sent.has_entries) {
+                self.peer.record_ack_time((now - sent.at).min(PERIOD * 4));
+            }
+            follower.on_acked(&self.peer, self.in_flight.front().map(|sent| sent.at));
+        }
+        Ok(result)
     }
 }
 
 impl<S> Stream for AppendStream<S>
 where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
     type Item = StreamItem;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<StreamItem>> {
         let this = self.get_mut();
-        if this.is_done {
-            return Poll::Ready(None);
-        }
-        match this.responses.poll_next_unpin(cx) {
-            Poll::Ready(Some(Ok(response))) => {
-                return Poll::Ready(Some(this.on_response(response)));
+        while !this.is_done {
+            match this.wire.as_mut().map_or(Poll::Pending, |wire| wire.poll_response(cx)) {
+                Poll::Ready(Some(response)) => {
+                    return Poll::Ready(Some(this.on_response(response)));
+                }
+                // openraft continues after the last acknowledged entry, in a new stream.
+                Poll::Ready(None) => break,
+                Poll::Pending => {}
             }
-            Poll::Ready(Some(Err(status))) => return this.fail(&status),
-            Poll::Ready(None) if !this.in_flight.is_empty() || this.input.is_some() => {
-                return this.fail(&"the member closed the replication stream");
+            match if this.has_room() { this.input.poll_next_unpin(cx) } else { Poll::Pending } {
+                Poll::Ready(Some(request)) => this.send(&request),
+                Poll::Ready(None) if this.in_flight.is_empty() => break,
+                _ if !this.in_flight.is_empty() && this.timeout.as_mut().poll(cx).is_ready() => {
+                    let reason = "timed out waiting for the member to acknowledge Raft log entries";
+                    return Poll::Ready(Some(this.on_response(Err(reason.to_owned()))));
+                }
+                _ => return Poll::Pending,
             }
-            Poll::Ready(None) => return Poll::Ready(None),
-            Poll::Pending => {}
         }
-        this.send(cx);
-        if !this.in_flight.is_empty() && this.timeout.as_mut().poll(cx).is_ready() {
-            return this.fail(&"timed out waiting for the member to acknowledge Raft log entries");
-        }
-        Poll::Pending
+        this.is_done = true;
+        Poll::Ready(None)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::io;
-    use std::sync::Arc;
     use std::sync::atomic::Ordering;
 
-    use futures_util::FutureExt as _;
     use futures_util::future::BoxFuture;
+    use futures_util::{FutureExt as _, stream};
     use openraft::alias::VoteOf;
     use openraft::network::{RPCOption, RaftNetworkV2 as _};
     use tollgate_core::time::{ManualClock, Wall};

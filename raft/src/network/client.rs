@@ -20,16 +20,18 @@ use tollgate_proto::peer::beat_request::Kind as RequestKind;
 use tollgate_proto::peer::beat_response::Kind as ResponseKind;
 use tollgate_proto::peer::snapshot_request::Part;
 
-use super::append_stream::{RESPONSE_TIMEOUT, open_append_stream};
+use super::append_stream::{AppendStream, RESPONSE_TIMEOUT};
 use super::backoff::BACKOFF;
 use super::convert;
+use super::followers::Followers;
 use super::heartbeat_stream::HeartbeatStream;
 use super::log_probe::LogProbe;
+use super::pacing::Paced;
 use super::peer::Peer;
 use super::pool::PeerPool;
 use crate::codec::{self, MalformedError};
 use crate::machine::SharedState;
-use crate::meta::ClusterId;
+use crate::meta::{ClusterId, META_GROUP};
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData};
 use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
@@ -67,6 +69,7 @@ impl NetworkFactory {
             executor: self.executor,
             snapshots: self.peers.snapshots(self.group),
             heartbeats: None,
+            followers: None,
             probe: LogProbe::Done,
         }
     }
@@ -74,9 +77,20 @@ impl NetworkFactory {
 
 /// Creates the clients that openraft replicates with.
 pub(crate) struct ReplicationFactory {
-    pub(crate) factory: NetworkFactory,
+    factory: NetworkFactory,
     /// Shows what is committed. A new leader's requests do not, until it has committed an entry.
-    pub(crate) state: SharedState,
+    state: SharedState,
+    followers: Option<Arc<Followers>>,
+}
+
+impl ReplicationFactory {
+    pub(crate) fn new(factory: NetworkFactory, state: SharedState) -> Self {
+        let (timing, applied) = (Arc::clone(factory.peers.timing()), state.clone());
+        let followers =
+            Followers::new(factory.from, timing, Box::new(move || applied.position().1));
+        // Records, such as revocations, take effect on every node at once.
+        Self { followers: (factory.group != META_GROUP).then_some(followers), factory, state }
+    }
 }
 
 impl RaftNetworkFactory<TypeConfig> for ReplicationFactory {
@@ -84,7 +98,11 @@ impl RaftNetworkFactory<TypeConfig> for ReplicationFactory {
 
     async fn new_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
         let probe = self.state.applied().map_or(LogProbe::Done, LogProbe::Pending);
-        PeerNetwork { probe, ..self.factory.network(target, node) }
+        PeerNetwork {
+            probe,
+            followers: self.followers.clone(),
+            ..self.factory.network(target, node)
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &Member) -> PeerNetwork {
@@ -105,6 +123,8 @@ pub(crate) struct PeerNetwork {
     snapshots: Arc<SnapshotProgress>,
     /// Set in the client for heartbeats, which must not wait behind entries.
     heartbeats: Option<HeartbeatStream>,
+    /// Set if requests may wait for others.
+    followers: Option<Arc<Followers>>,
     probe: LogProbe,
 }
 
@@ -146,7 +166,9 @@ impl PeerNetwork {
         if let Some(matching) = self.probe.matching(&first) {
             return Ok(stream::iter([Ok(Ok(Some(matching)))]).boxed());
         }
-        Ok(open_append_stream(&self.peer, &self.timing, self.route.clone(), &first, input).boxed())
+        let (peer, route) = (Arc::clone(&self.peer), self.route.clone());
+        let input = Paced::new(input, self.followers.as_ref().map(|all| all.follower(route.to)));
+        Ok(AppendStream::open(peer, &self.timing, route, &first, input).boxed())
     }
 
     async fn send_snapshot(

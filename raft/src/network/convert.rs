@@ -13,7 +13,8 @@ use crate::codec::{
 };
 use crate::types::{NodeId, TypeConfig};
 
-pub(super) fn append(request: &AppendEntriesRequest<TypeConfig>) -> message::AppendRequest {
+/// Encodes a leader's request.
+pub fn append(request: &AppendEntriesRequest<TypeConfig>) -> message::AppendRequest {
     message::AppendRequest {
         route: None,
         vote: Some(vote(&request.vote)),
@@ -23,8 +24,11 @@ pub(super) fn append(request: &AppendEntriesRequest<TypeConfig>) -> message::App
     }
 }
 
-/// Entries must follow each other and the previous one, in terms of the leader or before.
-pub(super) fn read_append(
+/// Decodes a leader's request.
+///
+/// # Errors
+/// Unless the entries follow each other and the previous one, in terms of the leader or before.
+pub fn read_append(
     from: NodeId,
     request: message::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, MalformedError> {
@@ -42,14 +46,16 @@ pub(super) fn read_append(
         if entry.log_id.index != next || entry_term < term || entry_term > vote.leader_id.term() {
             return Err(MalformedError("the Raft log entries are out of order"));
         }
-        (term, next) = (entry_term, next.saturating_add(1));
+        let after = next.checked_add(1).ok_or(MalformedError("a Raft log index is too large"))?;
+        (term, next) = (entry_term, after);
         entries.push(entry);
     }
     let leader_commit = request.committed.map(read_log_id);
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-pub(super) fn append_response(result: &AppendResult<TypeConfig>) -> message::AppendResponse {
+/// Encodes a follower's response.
+pub fn append_response(result: &AppendResult<TypeConfig>) -> message::AppendResponse {
     use message::append_response::Outcome;
     let outcome = match result {
         Ok(id) => Outcome::Matching(message::Matching { id: some_log_id(id.as_ref()) }),
@@ -59,7 +65,11 @@ pub(super) fn append_response(result: &AppendResult<TypeConfig>) -> message::App
     message::AppendResponse { outcome: Some(outcome) }
 }
 
-pub(super) fn read_append_response(
+/// Decodes a follower's response.
+///
+/// # Errors
+/// If a field is missing.
+pub fn read_append_response(
     response: message::AppendResponse,
 ) -> Result<AppendResult<TypeConfig>, MalformedError> {
     use message::append_response::Outcome;

@@ -1,6 +1,6 @@
-//! The sending side of batch forwarding: one stream per peer, shared by all groups.
+//! The sending side of batch forwarding: a link or one stream per peer, shared by all groups.
 //!
-//! While the link to a leader is silent, batches go through a member that reaches it.
+//! While a leader is silent, batches go through a member that reaches it.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -46,11 +46,11 @@ pub struct Forwarder {
     from: NodeId,
     tasks: TaskTracker,
     shutdown: CancellationToken,
-    open: Mutex<BTreeMap<NodeId, PeerQueue>>,
+    open: Mutex<BTreeMap<NodeId, Arc<PeerQueue>>>,
 }
 
-#[derive(Clone)]
 struct PeerQueue {
+    route: message::Route,
     peer: Arc<Peer>,
     jobs: mpsc::Sender<ForwardJob>,
     preconnect: Arc<Notify>,
@@ -131,10 +131,10 @@ impl Forwarder {
         relays.min().map(|(_, id)| id)
     }
 
-    fn queue(&self, to: NodeId) -> Option<PeerQueue> {
+    fn queue(&self, to: NodeId) -> Option<Arc<PeerQueue>> {
         let mut open = self.open.lock();
         if let Some(queue) = open.get(&to) {
-            return Some(queue.clone());
+            return Some(Arc::clone(queue));
         }
         let spec = self.membership.spec();
         let member = spec.member(to).filter(|_| to != self.from)?;
@@ -144,22 +144,32 @@ impl Forwarder {
         let cluster = spec.cluster().to_bytes().to_vec().into();
         let route = message::Route { cluster, group: 0, from: self.from, to };
         let (peer, timing) = (self.peers.member(member), Arc::clone(self.peers.timing()));
-        let queue = PeerQueue { peer: Arc::clone(&peer), jobs: sender, preconnect: Arc::default() };
+        let queue = Arc::new(PeerQueue {
+            route: route.clone(),
+            peer: Arc::clone(&peer),
+            jobs: sender,
+            preconnect: Arc::default(),
+        });
         let stream =
             PeerStream { peer, timing, route, jobs, preconnect: Arc::clone(&queue.preconnect) };
         let shutdown = self.shutdown.clone();
         spawn_until(&self.tasks, shutdown, Box::pin(stream.run()));
-        open.insert(to, queue.clone());
+        open.insert(to, Arc::clone(&queue));
         Some(queue)
     }
 }
 
 fn enqueue(
-    queue: Option<PeerQueue>,
+    queue: Option<Arc<PeerQueue>>,
     relay_to: NodeId,
     group: u32,
     batch: Bytes,
 ) -> BoxFuture<'static, ForwardResult> {
+    if let Some(link) = queue.as_ref().and_then(|queue| queue.peer.link(&queue.route, group)) {
+        let request = message::ForwardRequest { route: None, id: 0, group, batch, relay_to };
+        let sent = link.forward(request).ok_or(ProposeError::NotLeader(None));
+        return Box::pin(async { sent?.await.map_or(Err(ProposeError::Unknown), read_response) });
+    }
     let (responder, receiver) = oneshot::channel();
     let job = ForwardJob { group, batch, relay_to, responder };
     let is_queued = queue.is_some_and(|queue| queue.jobs.try_send(job).is_ok());
@@ -276,15 +286,18 @@ impl OpenStream {
 
     fn on_response(&mut self, response: message::ForwardResponse) {
         let Some((_, responder)) = self.pending.remove(&response.id) else { return };
-        let result = match response.outcome {
-            Some(Outcome::Committed(message::Committed { index, reply })) => {
-                Ok(Committed { index, reply })
-            }
-            Some(Outcome::NotLeader(message::NotLeader { leader })) => {
-                Err(ProposeError::NotLeader((leader != 0).then_some(leader)))
-            }
-            Some(Outcome::Unknown(_)) | None => Err(ProposeError::Unknown),
-        };
-        let _ = responder.send(result);
+        let _ = responder.send(read_response(response));
+    }
+}
+
+fn read_response(response: message::ForwardResponse) -> ForwardResult {
+    match response.outcome {
+        Some(Outcome::Committed(message::Committed { index, reply })) => {
+            Ok(Committed { index, reply })
+        }
+        Some(Outcome::NotLeader(message::NotLeader { leader })) => {
+            Err(ProposeError::NotLeader((leader != 0).then_some(leader)))
+        }
+        Some(Outcome::Unknown(_)) | None => Err(ProposeError::Unknown),
     }
 }

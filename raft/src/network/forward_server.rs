@@ -53,40 +53,48 @@ impl ForwardSession {
                 biased;
                 Some(response) = self.in_flight.next() => return Some(response),
                 request = requests.message() => match request {
-                    Ok(Some(request)) => self.dispatch(request),
+                    Ok(Some(request)) => {
+                        self.in_flight.push(respond(&*self.host, &self.refusals, self.from, request));
+                    }
                     // In-flight batches still get responses if the caller is listening.
                     Ok(None) | Err(_) => self.requests = None,
                 },
             }
         }
     }
+}
 
-    fn dispatch(&mut self, request: message::ForwardRequest) {
-        let message::ForwardRequest { id, group, batch, relay_to, .. } = request;
-        // Checked per batch, because a stream may outlive its node's membership.
-        let proposal: BoxFuture<'static, Result<Committed, ProposeError>> =
-            if !self.host.is_member(Some(group), self.from) {
-                self.refusals.count_non_member(self.from);
-                Box::pin(async { Err(ProposeError::NotLeader(None)) })
-            } else if relay_to != NO_INCARNATION
-                && let Some(forwarder) = self.host.forwarder()
-            {
-                forwarder.relay(relay_to, group, batch)
-            } else {
-                self.host.forwarded(self.from, group, batch)
-            };
-        self.in_flight.push(Box::pin(async move {
-            let result = tokio::time::timeout(RESPONSE_TIMEOUT, proposal).await;
-            let outcome = match result.unwrap_or(Err(ProposeError::Unknown)) {
-                Ok(Committed { index, reply }) => {
-                    Outcome::Committed(message::Committed { index, reply })
-                }
-                Err(ProposeError::NotLeader(leader)) => {
-                    Outcome::NotLeader(message::NotLeader { leader: leader.unwrap_or_default() })
-                }
-                Err(ProposeError::Unknown) => Outcome::Unknown(message::Unknown {}),
-            };
-            message::ForwardResponse { id, outcome: Some(outcome) }
-        }));
-    }
+/// Proposes or relays a batch of `from`, by the first poll at the latest.
+pub(super) fn respond(
+    host: &dyn PeerHandler,
+    refusals: &RefusalStats,
+    from: NodeId,
+    request: message::ForwardRequest,
+) -> BoxFuture<'static, message::ForwardResponse> {
+    let message::ForwardRequest { id, group, batch, relay_to, .. } = request;
+    // Checked per batch, because a stream may outlive its node's membership.
+    let proposal: BoxFuture<'static, Result<Committed, ProposeError>> =
+        if !host.is_member(Some(group), from) {
+            refusals.count_non_member(from);
+            Box::pin(async { Err(ProposeError::NotLeader(None)) })
+        } else if relay_to != NO_INCARNATION
+            && let Some(forwarder) = host.forwarder()
+        {
+            forwarder.relay(relay_to, group, batch)
+        } else {
+            host.forwarded(from, group, batch)
+        };
+    Box::pin(async move {
+        let result = tokio::time::timeout(RESPONSE_TIMEOUT, proposal).await;
+        let outcome = match result.unwrap_or(Err(ProposeError::Unknown)) {
+            Ok(Committed { index, reply }) => {
+                Outcome::Committed(message::Committed { index, reply })
+            }
+            Err(ProposeError::NotLeader(leader)) => {
+                Outcome::NotLeader(message::NotLeader { leader: leader.unwrap_or_default() })
+            }
+            Err(ProposeError::Unknown) => Outcome::Unknown(message::Unknown {}),
+        };
+        message::ForwardResponse { id, outcome: Some(outcome) }
+    })
 }

@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::forward_client::Forwarder;
 use crate::group::{Committed, Group, GroupId, ProposeError};
-use crate::types::NodeId;
+use crate::types::{Member, NodeId};
 
 /// Takes one member's shared heartbeats.
 pub(crate) type HeartbeatSink = Box<dyn Fn(message::Heartbeat) + Send>;
@@ -27,6 +27,9 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
 
     /// Whether a message that is for no single group is for this node.
     fn check_route(&self, route: &message::Route) -> Result<(), Status>;
+
+    /// The member that a message for this node comes from.
+    fn sender(&self, route: &message::Route) -> Option<Member>;
 
     /// Whether this incarnation may take part in a group, or in any, as far as this node knows.
     fn is_member(&self, group: Option<GroupId>, id: NodeId) -> bool;

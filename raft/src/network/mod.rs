@@ -1,24 +1,27 @@
 //! Peer transport: gRPC over connections made by a [`Dial`].
 //!
 //! All groups share three connections per peer: one for entries and batches, one for messages that
-//! must not queue behind them, and one for snapshots. An unreachable peer is dialed only a few
-//! times a second ([`backoff`](self)); an unresponsive connection is closed; every call has a
-//! deadline.
+//! must not queue behind them, and one for snapshots. The counter groups prefer a [`link`] to the
+//! first. An unreachable peer is dialed only a few times a second ([`backoff`](self)); an
+//! unresponsive connection is closed; every call has a deadline.
 
 mod append_stream;
+mod append_wire;
 mod backoff;
 mod client;
-mod commit_delay;
 mod connections;
-pub(crate) mod convert;
+pub mod convert;
+mod followers;
 mod forward_client;
 mod forward_server;
 mod group_calls;
 mod handler;
 mod heartbeat_stream;
 mod interceptor;
+pub mod link;
 mod log_probe;
 mod member_calls;
+mod pacing;
 mod peer;
 mod pool;
 mod refusals;
@@ -28,6 +31,7 @@ mod transport;
 #[cfg(test)]
 mod wire_tests;
 
+pub use crate::codec::MalformedError;
 pub(crate) use client::{NetworkFactory, ReplicationFactory};
 pub(crate) use connections::Connections;
 pub use connections::MESSAGE_BYTES_MAX;

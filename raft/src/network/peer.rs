@@ -6,14 +6,17 @@ use std::time::Duration;
 
 use openraft::Instant as _;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, Semaphore};
 use tollgate_core::time::Wall;
 use tollgate_core::traffic::round_trip;
-use tollgate_proto::peer::PingResponse;
+use tollgate_proto::peer::{PingResponse, Route};
 
 use super::connections::{Client, Connections};
+use super::link::Link;
 use super::transport::Target;
+use crate::group::GroupId;
+use crate::meta::META_GROUP;
 use crate::types::{Instant, NodeId};
 
 /// The pings that the round trip is estimated from.
@@ -23,16 +26,23 @@ const SAMPLES: usize = 5;
 /// for late and decides nothing.
 const OUTLIERS_MIN: usize = 2;
 
+/// The acknowledgements that their moving average spans.
+const ACK_SAMPLES: u32 = 8;
+
 /// Another node, or this one as its peers reach it.
 pub(crate) struct Peer {
     state: Mutex<State>,
     fell_silent: Notify,
+    /// Held by the task that opens and runs a link.
+    pub(crate) link_task: Arc<Semaphore>,
     /// The last reading of its wall clock, and when that arrived.
     wall: Mutex<Option<(Wall, Instant)>>,
 }
 
 struct State {
     connections: Arc<Connections>,
+    link: Option<Arc<Link>>,
+    ack_time: Duration,
     samples: VecDeque<Duration>,
     is_silent: bool,
     has_disk_fault: bool,
@@ -45,13 +55,20 @@ impl Peer {
         let samples = VecDeque::new();
         let state = State {
             connections,
+            link: None,
+            ack_time: Duration::ZERO,
             samples,
             is_silent: false,
             has_disk_fault: false,
             report: None,
             announced: None,
         };
-        Self { state: Mutex::new(state), fell_silent: Notify::new(), wall: Mutex::default() }
+        Self {
+            state: Mutex::new(state),
+            fell_silent: Notify::new(),
+            link_task: Arc::new(Semaphore::new(1)),
+            wall: Mutex::default(),
+        }
     }
 
     pub(crate) fn connections(&self) -> Arc<Connections> {
@@ -71,6 +88,37 @@ impl Peer {
     /// The client for messages that must not queue behind entries.
     pub(crate) fn control(&self) -> Client {
         self.connections().control.clone()
+    }
+
+    /// The link for a group's messages along `route`. Group 0 has none: a link closes at the first
+    /// doubt, and a write of records cannot be repeated.
+    pub(crate) fn link(&self, route: &Route, group: GroupId) -> Option<Arc<Link>> {
+        let link = self.state.lock().link.clone();
+        link.filter(|link| group != META_GROUP && link.serves(route))
+    }
+
+    /// See [`Link::is_stalled`].
+    pub(crate) fn is_link_stalled(&self, time: Duration) -> bool {
+        self.state.lock().link.as_ref().is_some_and(|link| link.is_stalled(time))
+    }
+
+    /// Closes the current link, and uses this one instead.
+    pub(crate) fn set_link(&self, link: Option<Arc<Link>>) {
+        let mut state = self.state.lock();
+        std::mem::replace(&mut state.link, link).inspect(|old| old.close());
+        if state.is_silent {
+            state.link.take().inspect(|new| new.close());
+        }
+    }
+
+    /// How long the peer has recently taken to acknowledge entries.
+    pub(super) fn ack_time(&self) -> Duration {
+        self.state.lock().ack_time
+    }
+
+    pub(super) fn record_ack_time(&self, time: Duration) {
+        let mut state = self.state.lock();
+        state.ack_time = (state.ack_time * (ACK_SAMPLES - 1) + time) / ACK_SAMPLES;
     }
 
     /// The last measured round trip; `None` if the peer has never responded.
@@ -127,6 +175,7 @@ impl Peer {
     pub(crate) fn record_silence(&self) {
         let mut state = self.state.lock();
         state.report = None;
+        state.link.take().inspect(|link| link.close());
         if !std::mem::replace(&mut state.is_silent, true) {
             self.fell_silent.notify_waiters();
         }

@@ -10,8 +10,8 @@ use tollgate_core::time::{Clock, Monotonic};
 use super::connections::{Connections, Connector};
 use super::peer::Peer;
 use super::refusals::RefusalStats;
-use super::secret::SecretInterceptor;
-use super::transport::{Dial, Target};
+use super::secret::{ClusterSecret, SecretInterceptor};
+use super::transport::{BoxIo, Dial, Target};
 use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
 use crate::types::{Member, NodeId};
@@ -62,6 +62,15 @@ impl PeerPool {
 
     pub(crate) fn timing(&self) -> &Arc<Timing> {
         &self.connector.timing
+    }
+
+    pub(super) fn secret(&self) -> &ClusterSecret {
+        &self.connector.interceptor.secret
+    }
+
+    /// Opens a connection that is not for gRPC.
+    pub(super) async fn dial(&self, target: Target) -> std::io::Result<BoxIo> {
+        self.connector.dial.dial(target).await
     }
 
     #[cfg(test)]
@@ -123,7 +132,6 @@ mod tests {
     use tollgate_proto::peer::PingRequest;
 
     use super::*;
-    use crate::network::{BoxIo, ClusterSecret};
 
     struct Refuse;
 

@@ -52,12 +52,20 @@ impl ClusterSecret {
         metadata.insert_bin(METADATA, value);
     }
 
-    /// Compares in constant time.
+    /// The secret that this node sends.
+    pub(super) fn presented(&self) -> bytes::Bytes {
+        self.presented.clone().into()
+    }
+
     pub(super) fn verify(&self, metadata: &MetadataMap) -> bool {
         let presented = metadata.get_bin(METADATA).and_then(|value| value.to_bytes().ok());
-        let Some(presented) = presented else { return false };
+        presented.is_some_and(|presented| self.accepts(&presented))
+    }
+
+    /// Compares in constant time.
+    pub(super) fn accepts(&self, presented: &[u8]) -> bool {
         let mut accepted = std::iter::once(&self.presented).chain(&self.second);
-        accepted.any(|secret| verify_slices_are_equal(&presented, secret).is_ok())
+        accepted.any(|secret| verify_slices_are_equal(presented, secret).is_ok())
     }
 }
 
@@ -70,7 +78,7 @@ impl fmt::Debug for ClusterSecret {
 /// Attaches the cluster secret and the caller's name to every call.
 #[derive(Clone)]
 pub(crate) struct SecretInterceptor {
-    secret: ClusterSecret,
+    pub(super) secret: ClusterSecret,
     name: Option<AsciiMetadataValue>,
 }
 

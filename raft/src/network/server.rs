@@ -22,15 +22,14 @@ use tower::Service as _;
 use super::connections::{
     CONNECTION_WINDOW, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW,
 };
-use super::convert;
-use super::forward_server;
 use super::group_calls::{handle_beat, install_snapshot, read_frames};
 use super::handler::PeerHandler;
 use super::interceptor::AuthInterceptor;
 use super::member_calls::read_selection;
+use super::pool::PeerPool;
 use super::refusals::{NOT_A_MEMBER, RefusalStats};
-use super::secret::ClusterSecret;
 use super::transport::{ConnectionInfo, Incoming, bounded};
+use super::{convert, forward_server, link};
 use crate::codec::{self, MalformedError};
 use crate::events::{self, log};
 use crate::group::Group;
@@ -56,14 +55,15 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 #[inline(never)]
 pub(crate) fn serve(
     handler: Arc<dyn PeerHandler>,
-    secret: ClusterSecret,
-    refusals: Arc<RefusalStats>,
+    peers: Arc<PeerPool>,
     executor: BlockingExecutor,
     incoming: Incoming,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
+    let refusals = Arc::clone(&peers.refusals);
+    let auth = AuthInterceptor::new(peers.secret().clone(), Arc::clone(&refusals));
     let incoming = bounded(incoming, Arc::clone(&refusals));
-    let auth = AuthInterceptor::new(secret, Arc::clone(&refusals));
+    let incoming = link::serve(Arc::clone(&handler), peers, incoming);
     let service = PeerServer::new(PeerService {
         handler,
         refusals,

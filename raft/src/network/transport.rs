@@ -10,7 +10,7 @@ use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
@@ -22,7 +22,7 @@ use tonic::transport::server::Connected;
 use super::refusals::{Refusal, RefusalStats};
 use crate::events::{self, log};
 
-/// Maximum inbound connections; each peer normally opens three.
+/// Maximum inbound connections; each peer normally opens up to four.
 pub const CONNECTIONS_MAX: usize = 128;
 
 /// How long a connection may stay open without presenting the cluster secret.
@@ -137,6 +137,8 @@ fn with_nodelay(stream: TcpStream) -> TcpStream {
 /// An accepted connection: counted, and closed unless it authenticates.
 pub(super) struct PeerConnection {
     stream: BoxIo,
+    /// A byte that the next read returns again.
+    peeked: Option<u8>,
     info: ConnectionInfo,
     /// Cleared on authentication.
     auth_deadline: Option<Pin<Box<Sleep>>>,
@@ -171,6 +173,7 @@ pub(super) fn bounded(
             let accepted = match (accepted, permit) {
                 (Ok(Accepted { io, source }), Some(permit)) => Some(Ok(PeerConnection {
                     stream: io,
+                    peeked: None,
                     info: ConnectionInfo { source, is_authenticated: Arc::default() },
                     auth_deadline: Some(Box::pin(tokio::time::sleep(AUTH_TIMEOUT))),
                     refusals: Some(Arc::clone(&refusals)),
@@ -202,6 +205,12 @@ pub(super) fn bounded(
 }
 
 impl PeerConnection {
+    /// Waits for the first byte, which shows the protocol.
+    pub(super) async fn peek(&mut self) -> Option<u8> {
+        self.peeked = self.read_u8().await.ok();
+        self.peeked
+    }
+
     /// Ready with an error when the authentication deadline passes.
     fn poll_auth_timeout(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         let Some(until) = &mut self.auth_deadline else { return Poll::Pending };
@@ -242,6 +251,10 @@ impl AsyncRead for PeerConnection {
         if let Poll::Ready(error) = self.poll_auth_timeout(cx) {
             return Poll::Ready(Err(error));
         }
+        if let Some(byte) = self.peeked.take_if(|_| buf.remaining() > 0) {
+            buf.put_slice(&[byte]);
+            return Poll::Ready(Ok(()));
+        }
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }
@@ -250,7 +263,7 @@ tollgate_runtime::write_through!([] PeerConnection);
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::io::AsyncWriteExt as _;
 
     use super::*;
 

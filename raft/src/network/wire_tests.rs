@@ -37,6 +37,10 @@ impl PeerHandler for FakeHandler {
         if route.to == 2 { Ok(()) } else { Err(misrouted("another incarnation of this node")) }
     }
 
+    fn sender(&self, route: &message::Route) -> Option<crate::types::Member> {
+        ((route.from, route.to) == (1, 2)).then(Default::default)
+    }
+
     fn is_member(&self, _group: Option<u32>, id: u64) -> bool {
         id == 1
     }
@@ -104,11 +108,11 @@ impl PeerHandler for FakeHandler {
     }
 }
 
-fn secret(fill: u8) -> ClusterSecret {
+pub(super) fn secret(fill: u8) -> ClusterSecret {
     ClusterSecret::new(vec![fill; SECRET_BYTES_MIN]).unwrap()
 }
 
-fn peers(fill: u8) -> Arc<PeerPool> {
+pub(super) fn peers(fill: u8) -> Arc<PeerPool> {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
     Arc::new(PeerPool::new(
         Arc::new(TcpDial),
@@ -119,16 +123,15 @@ fn peers(fill: u8) -> Arc<PeerPool> {
 }
 
 /// The address of a node that serves until the token is dropped.
-async fn start_server() -> (String, Arc<RefusalStats>, tokio_util::sync::DropGuard) {
-    let refusals = Arc::<RefusalStats>::default();
+pub(super) async fn start_server() -> (String, Arc<RefusalStats>, tokio_util::sync::DropGuard) {
+    let peers = peers(1);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let shutdown = CancellationToken::new();
-    let (counters, incoming) = (Arc::clone(&refusals), incoming(listener));
+    let (refusals, incoming) = (Arc::clone(&peers.refusals), incoming(listener));
     tokio::spawn(serve(
         Arc::new(FakeHandler),
-        secret(1),
-        counters,
+        peers,
         BlockingExecutor::Inline,
         incoming,
         shutdown.clone(),
@@ -137,7 +140,7 @@ async fn start_server() -> (String, Arc<RefusalStats>, tokio_util::sync::DropGua
 }
 
 /// How often a refusal was counted.
-fn count(refusals: &RefusalStats, refusal: Refusal) -> u64 {
+pub(super) fn count(refusals: &RefusalStats, refusal: Refusal) -> u64 {
     refusals.totals().into_iter().find(|(of, _)| *of == refusal).unwrap().1
 }
 

@@ -177,8 +177,8 @@ fn idle_groups_return_to_preferred_leaders() {
         .await;
         nodes.bounce("a");
         nodes.wait_members(&NAMES).await;
-        let preferred = [Some("a"), Some("a"), Some("b")];
-        wait_until("each leads its share", || {
+        let preferred = [Some("a"); 3];
+        wait_until("the first member leads again", || {
             let leaders = [0, 1, 2].map(|group| nodes.leader(&NAMES, group));
             leaders.map(|leader| leader.map(|(name, _)| name)) == preferred
         })

@@ -20,7 +20,7 @@ use crate::meta::{ClusterId, ClusterSpec, META_GROUP};
 use crate::network::{Forwarder, HeartbeatSink, PeerHandler, misrouted};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
-use crate::types::{LogId, NodeId};
+use crate::types::{LogId, Member, NodeId};
 
 /// Adapts [`NodeInner`] to the peer service.
 pub(super) struct NodeHandler(pub(super) Arc<NodeInner>);
@@ -46,6 +46,10 @@ impl PeerHandler for NodeHandler {
 
     fn check_route(&self, route: &message::Route) -> Result<(), Status> {
         self.0.running_for(route).map(drop)
+    }
+
+    fn sender(&self, route: &message::Route) -> Option<Member> {
+        self.0.running_for(route).ok()?.membership.spec().member(route.from).cloned()
     }
 
     fn is_member(&self, group: Option<GroupId>, id: NodeId) -> bool {

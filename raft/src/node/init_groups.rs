@@ -125,8 +125,8 @@ fn has_spec(meta: &Group) -> bool {
     meta.machine().read(|machine| machine.meta().is_some_and(|meta| meta.spec().is_some()))
 }
 
-/// Each member initializes its share of the groups, which spreads the first leaders; others cover
-/// for an absent member. Initializing twice is harmless: the entry is the same.
+/// The first member initializes the groups, which makes it their leader; the others do so if it is
+/// absent. Initializing twice is harmless: the entry is the same.
 pub(super) async fn init_counter_groups(running: &RunningGroups) {
     let mut waiting = Vec::new();
     // A replica that has moved here is empty too, but its group is not.
@@ -139,17 +139,13 @@ pub(super) async fn init_counter_groups(running: &RunningGroups) {
     if waiting.is_empty() || !running.initial_members().contains_key(&running.id) {
         return;
     }
-    let members = running.membership.initial().members();
-    let local = members.iter().position(|incarnation| incarnation.id == running.id);
-    let counters = || waiting.iter();
-    let is_assigned = |group: &&Arc<Group>| {
-        usize::try_from(group.id() - 1).is_ok_and(|group| Some(group % members.len()) == local)
-    };
-    for group in counters().filter(is_assigned) {
-        initialize(running, group).await;
+    if running.membership.initial().members().first().is_some_and(|first| first.id == running.id) {
+        for group in &waiting {
+            initialize(running, group).await;
+        }
     }
     tokio::time::sleep(INIT_GRACE).await;
-    for group in counters() {
+    for group in &waiting {
         if matches!(group.is_initialized().await, Ok(false)) {
             initialize(running, group).await;
         }

@@ -59,6 +59,8 @@ pub(super) struct NodeInner {
     pub(super) removed: AtomicBool,
     /// The process has begun its shutdown.
     pub(super) draining: AtomicBool,
+    /// Whether this node has the CPU to lead all groups.
+    pub(super) has_room: Arc<AtomicBool>,
     pub(super) forward_handler: OnceLock<Arc<dyn ForwardHandler>>,
     pub(super) inspect_handler: OnceLock<Arc<dyn InspectHandler>>,
     pub(super) on_admitted: OnceLock<OnAdmitted>,

@@ -3,10 +3,15 @@
 //! A working disk comes first, then keeping its vote, then the number of working links, then
 //! readiness, then the operator's preference. Only the current leader acts on the choice, by a
 //! transfer. Elections ignore it.
+//!
+//! One member leads all groups while it has the room, so that their rounds share messages.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+use super::Cluster;
 use super::inner::NodeInner;
 use super::options::NodeOptions;
 use crate::group::{GroupId, GroupSlot};
@@ -15,11 +20,17 @@ use crate::network::PeerPool;
 use crate::progress::GroupProgress;
 use crate::types::NodeId;
 
+/// A member that is farther from a majority would slow every call, and leads all groups only if the
+/// operator prefers it.
+const NEAR_MAX: Duration = Duration::from_millis(10);
+
 /// Collects the inputs for choosing a group's leader.
 pub(super) struct LeaderChoice {
     local: NodeId,
     options: NodeOptions,
     peers: Arc<PeerPool>,
+    has_cpu: Arc<AtomicBool>,
+    is_near: AtomicBool,
     slots: Arc<[Arc<GroupSlot>]>,
 }
 
@@ -61,7 +72,19 @@ pub(super) enum MoveReason {
 
 impl LeaderChoice {
     pub(super) fn new(node: &NodeInner, local: NodeId, slots: Arc<[Arc<GroupSlot>]>) -> Self {
-        Self { local, options: node.options.clone(), peers: Arc::clone(&node.peers), slots }
+        let (peers, has_cpu) = (Arc::clone(&node.peers), Arc::clone(&node.has_room));
+        Self { local, options: node.options.clone(), peers, has_cpu, is_near: true.into(), slots }
+    }
+
+    /// Notes this node's round trip to a majority.
+    pub(super) fn set_distance(&self, round_trip: Duration) {
+        let is_near = round_trip <= NEAR_MAX || !self.options.preferred_leaders.is_empty();
+        self.is_near.store(is_near, Ordering::Relaxed);
+    }
+
+    /// Whether this node may lead all groups. It judges that itself, so that all members agree.
+    pub(super) fn has_room(&self) -> bool {
+        self.has_cpu.load(Ordering::Relaxed) && self.is_near.load(Ordering::Relaxed)
     }
 
     /// Whether a member should vote in a group. With a layout, the unlisted members may be the
@@ -125,7 +148,43 @@ impl LeaderChoice {
             }
         };
         let candidates = members.iter().map(candidate).collect();
-        Survey { leader: self.local, candidates, homes: homes(spec, group, preferred) }
+        let homes = self.common_homes(spec).unwrap_or_else(|| homes(spec, group, preferred));
+        Survey { leader: self.local, candidates, homes }
+    }
+
+    /// The members that could lead all groups, best first; `None` if the groups should spread.
+    fn common_homes(&self, spec: &ClusterSpec) -> Option<Vec<NodeId>> {
+        let (preferred, mut hosts) = (&self.options.preferred_leaders, Vec::new());
+        for Incarnation { id, member } in spec.members() {
+            let has_room = match self.peers.member(member) {
+                _ if *id == self.local => self.has_room(),
+                peer if peer.is_silent() => continue,
+                // An earlier version would hand the groups back.
+                peer => peer.report()?.has_room?,
+            };
+            let rank = preferred.iter().position(|name| *name == member.name);
+            if (rank.is_some() || preferred.is_empty() && !self.options.is_unlisted(&member.name))
+                && (1..=spec.groups()).all(|group| self.votes(spec, group, &member.name))
+            {
+                hosts.push((rank, &member.name, *id, has_room));
+            }
+        }
+        hosts.sort_unstable();
+        let &(.., has_room) = hosts.first()?;
+        has_room.then(|| hosts.iter().map(|&(_, _, id, _)| id).collect())
+    }
+}
+
+impl Cluster {
+    /// Says whether this node has the CPU to lead all groups. Without it, they spread.
+    pub fn set_room(&self, has_room: bool) {
+        self.inner.has_room.store(has_room, Ordering::Relaxed);
+    }
+
+    /// Whether this node leads every counter group, so that its calls need no forwarding.
+    pub fn leads_all_groups(&self) -> bool {
+        let leads = |slot: &Arc<GroupSlot>| slot.replica().and_then(|it| it.is_leader()).is_some();
+        self.inner.running().is_some_and(|running| running.slots.iter().skip(1).all(leads))
     }
 }
 
@@ -185,8 +244,7 @@ impl Survey {
     }
 }
 
-/// Spreads the groups over the preferred members. Without a preference, a group's one home is the
-/// member that initialized it.
+/// Spreads the groups over the preferred members. Without a preference, a group has one home.
 fn homes(spec: &ClusterSpec, group: GroupId, preferred: &[String]) -> Vec<NodeId> {
     if let Some(home) = spec.layout().and_then(|layout| layout.home(group, preferred)) {
         let names = std::iter::once(home).chain(preferred);

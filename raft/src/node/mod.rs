@@ -35,6 +35,7 @@ mod init_groups;
 mod inner;
 mod inspect;
 mod leader_choice;
+mod links;
 mod log_positions;
 mod member_status;
 #[cfg(test)]
@@ -62,6 +63,8 @@ mod replicas;
 mod restart_tests;
 mod restore;
 mod resume;
+#[cfg(test)]
+mod round_tests;
 mod settings;
 mod stalls;
 mod step_down;
@@ -144,8 +147,7 @@ impl Cluster {
         let (id, session) = (new_id(&random)?, new_id(&random)?);
         let data_dir = options.data.as_ref().map(|data| DataDir::open(data, boot)).transpose()?;
         let data_dir = data_dir.map(Arc::new);
-        let secret = options.secret.clone();
-        let interceptor = SecretInterceptor::new(secret.clone(), &options.name);
+        let interceptor = SecretInterceptor::new(options.secret.clone(), &options.name);
         let timing = Arc::new(Timing::new(options.timers));
         let peers = Arc::new(PeerPool::new(dial, Arc::clone(&clock), interceptor, timing));
         // The file's addresses come before those that the cluster has stored.
@@ -173,6 +175,7 @@ impl Cluster {
             conflicts: IdentityConflicts::default(),
             removed: AtomicBool::new(false),
             draining: AtomicBool::new(false),
+            has_room: Arc::new(AtomicBool::new(true)),
             forward_handler: OnceLock::new(),
             inspect_handler: OnceLock::new(),
             on_admitted: OnceLock::new(),
@@ -183,9 +186,9 @@ impl Cluster {
             runtime: tokio::runtime::Handle::current(),
         });
         let handler = Arc::new(NodeHandler(Arc::clone(&inner)));
-        let refusals = Arc::clone(&inner.peers.refusals);
+        let peers = Arc::clone(&inner.peers);
         let identity_loaded = CancellationToken::new();
-        let serving = serve(handler, secret, refusals, executor, incoming, shutdown.clone());
+        let serving = serve(handler, peers, executor, incoming, shutdown.clone());
         let is_ready = identity_loaded.clone().cancelled_owned();
         let (until, node) = (shutdown.clone(), Arc::clone(&inner));
         let serving = async move {

@@ -44,6 +44,8 @@ fn has_warning(nodes: &Nodes, name: &str, part: &str) -> bool {
 
 #[test]
 fn timers_follow_a_changing_distance() {
+    // Otherwise the distance would spread the groups.
+    let options = |name: &str| NodeOptions { preferred_leaders: vec!["a".into()], ..options(name) };
     simulate(41, options, |nodes| async move {
         nodes.wait_members(&NAMES).await;
         for (round_trip, election) in [(300, 700), (2, 104)] {

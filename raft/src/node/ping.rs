@@ -20,7 +20,7 @@ use tonic::{Code, Status};
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::{Phase, addresses, group_reports};
+use super::{Phase, addresses, group_reports, links};
 use crate::group::Group;
 use crate::meta::{ClusterId, GROUPS_MAX, Incarnation, MEMBERS_MAX};
 use crate::network::{Connections, NOT_A_MEMBER, Peer, misrouted};
@@ -52,7 +52,7 @@ const RESPONSE_BYTES_MAX: usize = 128 << 10;
 pub(super) struct PingError;
 
 /// Pings all known peers, for as long as the node belongs to its cluster.
-pub(super) async fn ping_peers(node: &NodeInner) {
+pub(super) async fn ping_peers(node: &Arc<NodeInner>) {
     let (mut names, mut loops) = (BTreeSet::new(), FuturesUnordered::new());
     while !node.is_single() && !node.is_removed() {
         for (name, peer) in node.known_peers() {
@@ -69,7 +69,7 @@ pub(super) async fn ping_peers(node: &NodeInner) {
 }
 
 /// Pings a peer at its best address. Returns its name once it is no peer any more.
-async fn watch_peer(node: &NodeInner, name: String, peer: Arc<Peer>) -> String {
+async fn watch_peer(node: &Arc<NodeInner>, name: String, peer: Arc<Peer>) -> String {
     loop {
         tokio::select! {
             biased;
@@ -80,7 +80,7 @@ async fn watch_peer(node: &NodeInner, name: String, peer: Arc<Peer>) -> String {
     name
 }
 
-async fn ping_loop(node: &NodeInner, name: &str, peer: &Peer) {
+async fn ping_loop(node: &Arc<NodeInner>, name: &str, peer: &Arc<Peer>) {
     let (connections, mut is_connected) = (peer.connections(), false);
     while node.local_with_members().peers.contains_key(name) {
         let (sent, mut response) = (Instant::now(), pin!(ping(node, name, &connections)));
@@ -100,6 +100,7 @@ async fn ping_loop(node: &NodeInner, name: &str, peer: &Peer) {
             Err(PingError) => peer.record_silence(),
         }
         publish(node);
+        links::update(node, peer);
         // The next ping shows whether the route has become longer.
         if is_connected && peer.round_trip().is_some_and(|usual| is_outlier(sent.elapsed(), usual))
         {
@@ -149,6 +150,7 @@ fn publish(node: &NodeInner) {
     let round_trip = peers.values().filter_map(|peer| peer.round_trip()).max();
     node.peers.timing().set_round_trip(round_trip.unwrap_or_default());
     let Some(running) = node.running() else { return };
+    running.leader_choice.set_distance(majority_round_trip(node, &running));
     let reports = member_reports(node, &running);
     for report in reports.iter().flat_map(|report| &report.groups) {
         running.slot(report.group).inspect(|slot| slot.set_report(report));
@@ -231,6 +233,7 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
             .collect(),
         preferred_leaders: options.preferred_leaders.clone(),
         settings: Some(settings),
+        has_room: Some(node.running().is_none_or(|it| it.leader_choice.has_room())),
         wall: node.clock.wall().as_nanos(),
         ..PingResponse::default()
     };
@@ -250,6 +253,7 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
         disk_fault: running.disk_fault().unwrap_or_default(),
         conflict: node.fence.conflict().unwrap_or_default(),
         is_time_guessed: running.time_guess.is_set(),
+        accepts_links: running.is_open(),
         is_ready,
         is_draining,
         knows_leaders: running

@@ -74,7 +74,7 @@ pub(super) async fn start_replica(
         opened.inherit_vote(deleted.vote).await.map_err(|error| failed(&error))?;
     }
     let GroupStorage { log, store, memory, machine, maintenance, health } = opened;
-    let factory = ReplicationFactory { factory, state: machine.clone() };
+    let factory = ReplicationFactory::new(factory, machine.clone());
     let raft = new_raft(id, Arc::clone(&node.config), factory, log, store);
     let seed = node.seed.map(|seed| seed.wrapping_add(u64::from(group)));
     let raft = with_seed(seed, raft).await.map_err(|fatal| failed(&fatal))?;
@@ -97,7 +97,8 @@ pub(super) async fn start_replica(
     }
     health.set_retrying(true);
     let floor = deleted.and_then(|deleted| deleted.last);
-    let group = Group::new(group, raft, machine, memory, timing, health, floor);
+    let (group, follow_role) = Group::new(group, raft, machine, memory, timing, health, floor);
+    spawn_until(&node.tasks, shutdown.clone(), follow_role);
     Ok((Arc::new(group), ReplicaTasks { maintenance, shutdown }))
 }
 

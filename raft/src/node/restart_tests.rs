@@ -12,7 +12,7 @@ use tollgate_proto::log::encode_batch;
 
 use super::cluster_tests::{last_applied, others, write};
 use super::data_dir::DataDir;
-use super::fixture::{NAMES, Nodes, SimClock, advance, options, simulate};
+use super::fixture::{NAMES, Nodes, SimClock, advance, options, simulate, wait_until};
 use super::records_tests::copy_dir;
 use super::{DataOptions, NodeOptions};
 use crate::durable::{Durability, Tolerance, salvage};
@@ -56,6 +56,7 @@ fn full_restart_keeps_ids_and_commits() {
             assert_eq!(ids(&nodes), before);
             for name in NAMES {
                 assert_eq!(nodes.node(name).spec().unwrap(), spec);
+                wait_until("it catches up", || last_applied(&nodes, name, 1) >= committed).await;
                 let recovered = nodes.group(name, 1).log().range(..);
                 let of_all = entries.iter().filter(|entry| entry.log_id.index <= committed);
                 assert!(

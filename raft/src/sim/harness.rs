@@ -210,6 +210,8 @@ impl Harness {
         let denials = Arc::new(DenialCache::new(usize::try_from(GROUPS)?, DENIALS_MAX));
         let parts = self.parts(host, &denials, sockets.register(), &mut rng).await;
         let cluster = Cluster::start(self.options(host), parts)?;
+        // So that the groups have one leader in some runs, and several in others.
+        cluster.set_room(cluster.id().is_multiple_of(2));
         let (was_id, was_lost) = {
             let mut state = self.hosts[host].state.lock();
             state.cluster = Some(cluster.clone());

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use futures_util::future::{BoxFuture, try_join_all};
 use tollgate_admin::{ClusterAdmin, InspectFn};
@@ -13,7 +13,7 @@ use tollgate_core::lease::Grant;
 use tollgate_core::replica::{self, Replica, Selection};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
-use tollgate_raft::group::{Group, GroupId, GroupSlot, GroupStatus};
+use tollgate_raft::group::{Group, GroupId, GroupSlot};
 use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{
     LEVEL_MAX, LEVEL_OF_BILLS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES, META_GROUP,
@@ -26,11 +26,11 @@ use tollgate_service::ledger::{
 use tollgate_telemetry::statistics::Totals;
 
 use super::clock::ClusterClock;
-use super::diagnostics::quorum_loss;
 use super::inspect::Inspector;
 use super::reader::GroupReader;
+use super::room::LoadMeter;
+use super::status_log::StatusLog;
 use super::{levels, telemetry, view};
-use crate::events::{self, log};
 
 /// The cluster's counters, accessed through this node.
 pub struct ReplicatedLedger {
@@ -44,70 +44,35 @@ pub struct ReplicatedLedger {
     clock: ClusterClock,
     /// The cluster's feature level, as it was a second ago.
     level: AtomicU32,
-    /// Seconds for which this node has reached no majority of the members.
-    no_quorum_secs: AtomicU32,
-    /// The groups that this node led a second ago, one bit each.
-    led: AtomicU64,
+    status_log: StatusLog,
+    load: LoadMeter,
 }
-
-/// Seconds without a majority before it is logged, so that one late reply does not count.
-const NO_QUORUM_LOG_SECS: u32 = 2;
 
 impl ReplicatedLedger {
     /// `None` until this node is a member.
-    pub(super) fn new(cluster: Cluster, gateway: Arc<Gateway>) -> Option<Self> {
+    pub(super) fn new(cluster: Cluster, gateway: Arc<Gateway>, load: LoadMeter) -> Option<Self> {
         let spec = cluster.spec()?;
         let groups: Vec<_> =
             (1..=spec.groups()).map(|id| cluster.slot(id)).collect::<Option<_>>()?;
         let readers = groups.iter().cloned().map(GroupReader::new).collect();
         let clock = ClusterClock::new(cluster.clone(), Arc::clone(&gateway), groups.clone());
         let level = AtomicU32::new(spec.level());
-        let (secret, no_quorum_secs, led) = (spec.key_secret(), 0.into(), 0.into());
-        Some(Self { cluster, gateway, secret, groups, readers, clock, level, no_quorum_secs, led })
+        let (secret, status_log) = (spec.key_secret(), StatusLog::default());
+        Some(Self { cluster, gateway, secret, groups, readers, clock, level, status_log, load })
     }
 
-    /// Refreshes the cluster's time, metrics and feature level. Called once a second.
+    /// Refreshes the cluster's time, metrics, load and feature level. Called once a second.
     pub fn tick(&self) {
         self.clock.refresh();
         telemetry::refresh(self);
+        self.cluster.set_room(self.load.read(self.gateway.clock().monotonic()));
         if let Some(spec) = self.cluster.spec() {
             self.level.store(spec.level(), Ordering::Relaxed);
         }
         if !self.is_removed() {
             let status = self.status();
-            self.log_quorum_change(&status);
-            self.log_new_leadership(&status);
-        }
-    }
-
-    /// Logs each group that this node has begun to lead, so that each change is in one log.
-    fn log_new_leadership(&self, status: &ClusterStatus) {
-        let bit = |group: &GroupStatus| 1_u64.rotate_left(group.id);
-        let led = || status.groups.iter().filter(|group| group.state == "leader");
-        let before = self.led.swap(led().fold(0, |all, group| all | bit(group)), Ordering::Relaxed);
-        for group in led().filter(|group| before & bit(group) == 0) {
-            log!(
-                events::LEADER_ELECTED,
-                group = group.id,
-                term = group.term,
-                "this node became the leader of a Raft group"
-            );
-        }
-    }
-
-    /// Logs that the majority is lost, and that it is back, once each.
-    fn log_quorum_change(&self, status: &ClusterStatus) {
-        let before = self.no_quorum_secs.load(Ordering::Relaxed);
-        let Some(problem) = quorum_loss(status) else {
-            if before >= NO_QUORUM_LOG_SECS {
-                log!(events::CLUSTER_MAJORITY_BACK, "cluster quorum restored");
-            }
-            return self.no_quorum_secs.store(0, Ordering::Relaxed);
-        };
-        let now = before.saturating_add(1);
-        self.no_quorum_secs.store(now, Ordering::Relaxed);
-        if now == NO_QUORUM_LOG_SECS {
-            log!(events::CLUSTER_MAJORITY_LOST, "{problem}");
+            self.status_log.log_quorum_change(&status);
+            self.status_log.log_new_leadership(&status);
         }
     }
 
@@ -276,6 +241,10 @@ impl ReplicatedStore for ReplicatedLedger {
 
     fn reservation_id(&self, slots: &[HashSlot]) -> ReservationId {
         self.gateway.reservation_id(slots)
+    }
+
+    fn invites_calls(&self) -> bool {
+        self.load.has_room_for_calls() && self.cluster.leads_all_groups()
     }
 
     fn deduplicates(&self) -> bool {

@@ -1,8 +1,8 @@
 //! This node's cluster membership: joined before any listener opens, left after the last call
 //! completes.
 //!
-//! All of it runs on a runtime of its own; callers reach it through the gateway's
-//! queues.
+//! All of it runs on a runtime of its own, which a small node's first worker shares. Callers reach it
+//! through the gateway's queues.
 
 mod clock;
 mod dates;
@@ -16,6 +16,8 @@ mod levels;
 mod peers;
 mod quorum;
 mod reader;
+mod room;
+mod status_log;
 mod telemetry;
 mod thread;
 mod view;
@@ -30,6 +32,7 @@ use tollgate_core::time::Clock;
 use tollgate_raft::network::ClusterSecret;
 use tollgate_raft::node::{AutoJoin, DataOptions, NodeOptions, Recovery, Settings};
 use tollgate_registry::Registry;
+use tollgate_runtime::host::Host;
 
 pub use self::diagnostics::JoinProgress;
 pub use self::ledger::ReplicatedLedger;
@@ -105,6 +108,11 @@ impl ClusterHandle {
     /// The counters of the cluster.
     pub fn ledger(&self) -> Arc<ReplicatedLedger> {
         Arc::clone(&self.ledger)
+    }
+
+    /// The Raft thread, once, if a worker should run there too.
+    pub fn take_host(&mut self) -> Option<Host> {
+        self.thread.host.take()
     }
 
     /// A callback that passes a reloaded configuration on to the cluster.

@@ -22,24 +22,38 @@ use tollgate_raft::snapshot::BlockingExecutor;
 use tollgate_registry::Registry;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
+use tollgate_runtime::host::Host;
 use tollgate_runtime::os::boot_id;
 use tollgate_runtime::systemd;
 
 use super::diagnostics::{JoinProgress, WaitLog, problems};
+use super::room::LoadMeter;
 use super::{JoinError, PeerTransport, ReplicatedLedger};
 use crate::events::{self, log};
 
 /// How often a node logs that it waits for peers.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A thread with its own runtime, running until stopped. With several cores, the runtime spreads the
+/// Up to this many workers, the first one shares a thread with the groups. Waking another thread
+/// would cost more than its core adds.
+const SHARED_WORKERS_MAX: usize = 2;
+
+/// A thread with its own runtime, running until stopped. With many cores, the runtime spreads the
 /// groups' tasks over further threads.
 pub(super) struct ClusterThread {
+    pub(super) host: Option<Host>,
     shutdown: CancellationToken,
     thread: Option<JoinHandle<()>>,
 }
 
 type StartResult = anyhow::Result<Arc<ReplicatedLedger>>;
+
+/// The start of a member, which the main thread waits for.
+struct Joining {
+    sender: mpsc::Sender<StartResult>,
+    progress: JoinProgress,
+    workers: usize,
+}
 
 impl ClusterThread {
     /// Starts the thread and waits until the node is a member.
@@ -49,10 +63,13 @@ impl ClusterThread {
         clock: Arc<dyn Clock>,
         registry: Arc<Registry>,
         progress: JoinProgress,
-        threads: usize,
+        workers: usize,
     ) -> anyhow::Result<(Self, Arc<ReplicatedLedger>)> {
         let shutdown = CancellationToken::new();
         let (sender, started) = mpsc::channel();
+        let (host, hosting) = Host::new();
+        let host = (workers <= SHARED_WORKERS_MAX).then_some(host);
+        let threads = if host.is_some() { 1 } else { workers };
         // More threads than groups would only wake each other.
         let mut runtime = match threads.min(options.groups as usize) {
             1 => Builder::new_current_thread(),
@@ -64,16 +81,17 @@ impl ClusterThread {
             }
         };
         let runtime = runtime.enable_all().build()?;
-        let until = shutdown.clone();
+        let (until, joining) = (shutdown.clone(), Joining { sender, progress, workers });
         let body = move || {
             // As a task, because every timer of a future outside the workers wakes two threads.
-            let task = runtime.spawn(run(options, peers, clock, registry, sender, progress, until));
+            let task = runtime.spawn(run(options, peers, clock, registry, joining, until.clone()));
+            hosting.run(&runtime, &until);
             if let Err(Ok(panic)) = runtime.block_on(task).map_err(|it| it.try_into_panic()) {
                 std::panic::resume_unwind(panic);
             }
         };
         let thread = std::thread::Builder::new().name("cluster".to_owned()).spawn(body)?;
-        let this = Self { shutdown, thread: Some(thread) };
+        let this = Self { host, shutdown, thread: Some(thread) };
         Ok((this, started.recv().map_err(|_| JoinError::Stopped)??))
     }
 }
@@ -93,8 +111,7 @@ async fn run(
     peers: PeerTransport,
     clock: Arc<dyn Clock>,
     registry: Arc<Registry>,
-    sender: mpsc::Sender<StartResult>,
-    progress: JoinProgress,
+    Joining { sender, progress, workers }: Joining,
     shutdown: CancellationToken,
 ) {
     let denials = Arc::new(DenialCache::new(gateway::GROUPS_MAX, gateway::DENIALS_MAX));
@@ -111,7 +128,8 @@ async fn run(
         joined = wait_until_member(&cluster, &progress) => joined,
         () = progress.cancelled.cancelled() => Err(JoinError::Stopped),
     };
-    let ledger = joined.map_err(Into::into).and_then(|()| ledger(&cluster, clock, denials));
+    let ledger =
+        joined.map_err(Into::into).and_then(|()| ledger(&cluster, clock, denials, workers));
     match ledger {
         Ok((ledger, running)) => {
             registry.set_store(cluster.clone());
@@ -224,11 +242,12 @@ fn ledger(
     cluster: &Cluster,
     clock: Arc<dyn Clock>,
     denials: Arc<DenialCache>,
+    workers: usize,
 ) -> anyhow::Result<(Arc<ReplicatedLedger>, gateway::GatewayTasks)> {
     let options = gateway::GatewayOptions::default();
     let (gateway, running) = Gateway::from_cluster(cluster, clock, denials, options)
         .context("this node has not joined a cluster")?;
-    let ledger = ReplicatedLedger::new(cluster.clone(), gateway)
+    let ledger = ReplicatedLedger::new(cluster.clone(), gateway, LoadMeter::new(workers))
         .context("this node has not joined a cluster")?;
     Ok((Arc::new(ledger), running))
 }

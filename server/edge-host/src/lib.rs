@@ -149,7 +149,7 @@ impl EdgeServer {
             };
             addresses.iter().map(serve).collect()
         };
-        Ok(Self { cores: Cores::shared(options, count, Box::new(serve))?, holds, log })
+        Ok(Self { cores: Cores::shared(options, count, None, Box::new(serve))?, holds, log })
     }
 
     /// The acceptor of each address.

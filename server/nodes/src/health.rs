@@ -107,6 +107,7 @@ async fn check(node: &Node, channel: &Channel) -> Result<NodeCheck, Status> {
         }
     };
     node.set_deduplicates(Some(metadata.contains_key(DEDUPLICATES_HEADER)));
+    node.health().set_leader(metadata.contains_key(NodeCheck::LEADER_HEADER));
     let is_cut_off = metadata.contains_key(NodeCheck::CUT_OFF_HEADER);
     Ok(NodeCheck::Responded { state: NodeState::reported(is_serving, is_cut_off), elapsed })
 }

@@ -75,7 +75,7 @@ impl Nodes {
         let set = self.current();
         let best = set.best();
         let mut nodes = set.nodes.clone();
-        nodes.sort_by_cached_key(|node| rank(node, best, seed));
+        nodes.sort_by_cached_key(|node| (rank(node, best), shuffle(node, seed)));
         nodes
     }
 
@@ -120,7 +120,7 @@ impl Nodes {
         self.choose(&set, now, |_| true)
     }
 
-    /// The best of the eligible nodes, for this core.
+    /// The best of the eligible nodes, for this core. Among equals, the leader saves a hop.
     pub(crate) fn choose(
         &self,
         set: &NodeSet,
@@ -130,7 +130,9 @@ impl Nodes {
         let seed = self.sessions.get_or_default().id.wrapping_add(now.as_nanos()) / TURN_NANOS;
         let best = set.best();
         let eligible = set.nodes.iter().filter(|node| is_eligible(node));
-        eligible.min_by_key(|node| rank(node, best, seed)).cloned()
+        eligible
+            .min_by_key(|it| (rank(it, best), !it.health().is_leader(), shuffle(it, seed)))
+            .cloned()
     }
 
     pub(crate) fn earn_retry(&self) {
@@ -200,9 +202,12 @@ impl NodeSet {
 }
 
 /// Lower is better.
-fn rank(node: &Node, best: BestNodes, seed: u64) -> impl Ord + use<> {
+fn rank(node: &Node, best: BestNodes) -> impl Ord + use<> {
     let health = node.health();
     let distance = health.round_trip().filter(|_| !best.contains(health));
-    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, node.address()));
-    (node.connector().endpoint.is_down(), health.state(), health.penalty(), distance, hash)
+    (node.connector().endpoint.is_down(), health.state(), health.penalty(), distance)
+}
+
+fn shuffle(node: &Node, seed: u64) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, node.address()))
 }

@@ -20,6 +20,7 @@ use tollgate_reload::ConfigStatus;
 use tollgate_runtime::connections::EvictionPolicy;
 use tollgate_runtime::cores::{Acceptor, Cores, Options};
 use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::host::Host;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::{self, AttachedEdges};
 use tollgate_service::grpc::Health;
@@ -56,6 +57,8 @@ pub(super) struct ListenerDeps {
     pub(super) registry: Arc<Registry>,
     /// The cluster, where there is one.
     pub(super) cluster: Option<Arc<dyn ClusterAdmin>>,
+    /// The thread for the first worker of the gRPC listener.
+    pub(super) host: Option<Host>,
     /// The listener of the reference's metrics, which telemetry runs.
     pub(super) page: Option<(SocketAddr, Arc<Acceptor>)>,
     /// Ends decide and http.
@@ -123,7 +126,7 @@ impl Listeners {
         let edges = edge_control_service(config, &parts);
         let api = admin_api(config, &parts);
         let ListenerDeps { decider, health, metrics, state, access, registry, .. } = parts;
-        let ListenerDeps { page, callers, operators, admin_socket, .. } = parts;
+        let ListenerDeps { page, callers, operators, admin_socket, host, .. } = parts;
         let http_api = decision_api.for_listener(at.http_access());
         let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry));
         let services =
@@ -147,7 +150,7 @@ impl Listeners {
         let ends = admin.draining.clone();
         let socket = socket.map(|it| SocketServer::start(it, admin.clone(), ends, admin_socket));
         let limits = options("core", config.node.worker_count(), shares.decide);
-        let decide = addresses.decide.is_some().then(|| Cores::start(limits, decide));
+        let decide = addresses.decide.is_some().then(|| Cores::start_on(host, limits, decide));
         let http = addresses
             .http
             .is_some()

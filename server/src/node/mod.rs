@@ -100,12 +100,11 @@ fn start_and_serve(
     let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
     let inspect_host = crate::preflight::inspect_paths_and_addresses;
     let process = Process { components: role.components(&file, member), warnings, inspect_host };
-    let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()));
+    let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()) as Arc<dyn Clock>);
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
     let mut inherited = inherit_sockets(&config, role)?;
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
-    let any_clock = Arc::clone(&clock) as Arc<dyn Clock>;
-    let registry = Arc::new(registry(&config, member, role, Arc::clone(&any_clock)));
+    let registry = Arc::new(registry(&config, member, role, Arc::clone(&clock)));
     let admin_socket = (!role.is_edge()).then(sockets::bind_admin_socket).flatten();
     let early = StartupAdmin {
         admin: &admin,
@@ -114,10 +113,10 @@ fn start_and_serve(
         metrics: metrics.clone(),
         progress: early_exit.progress.clone(),
     };
-    let joined =
-        join_cluster(&config, member, &restore, early.clone(), budget, &any_clock, &registry)?;
+    let mut joined =
+        join_cluster(&config, member, &restore, early.clone(), budget, &clock, &registry)?;
     let single_node = joined.is_none() && origin.may_authorize() && role == Role::Node;
-    let start = || start_single_node(&config, restore, early, budget, &any_clock, &registry);
+    let start = || start_single_node(&config, restore, early, budget, &clock, &registry);
     let (single_node, stored) = single_node.then(start).transpose()?.unzip();
     let stored = stored.flatten();
     // Dropped at a failed start too, which then saves the counters again.
@@ -127,8 +126,8 @@ fn start_and_serve(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
     let name = node_name(&config, member);
-    let counters = Counters::new(&config, role, joined.as_ref(), stored, &any_clock)?;
-    let decider = Arc::new(decider::build(&config, &name, secret, counters, any_clock)?);
+    let counters = Counters::new(&config, role, joined.as_ref(), stored, &clock)?;
+    let decider = Arc::new(decider::build(&config, &name, secret, counters, clock)?);
     let routes = RouteSync::new(&file, &origin, role, &name, &decider, &sources);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
@@ -151,6 +150,7 @@ fn start_and_serve(
         sources,
         registry,
         cluster: joined.as_ref().map(ClusterHandle::ledger),
+        host: joined.as_mut().and_then(ClusterHandle::take_host),
         role,
         rollouts: RolloutRole::new(&file, member, role),
         routes,

@@ -21,6 +21,7 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::{Reload, Role};
 use tollgate_runtime::drain::{DrainSignal, Signals};
+use tollgate_runtime::host::Host;
 use tollgate_runtime::systemd;
 use tollgate_service::agent::RecordFollower;
 use tollgate_service::authorize::SharedAuthState;
@@ -61,6 +62,8 @@ pub(super) struct Startup {
     pub(super) registry: Arc<Registry>,
     /// The cluster's counters, where there is one.
     pub(super) cluster: Option<Arc<ReplicatedLedger>>,
+    /// The thread for the first worker of the gRPC listener.
+    pub(super) host: Option<Host>,
     pub(super) role: Role,
     /// How this process takes part in rollouts.
     pub(super) rollouts: RolloutRole,
@@ -107,6 +110,7 @@ pub(super) async fn serve(
         page: telemetry.page(),
         registry: Arc::clone(&start.registry),
         cluster: start.cluster.clone().map(|cluster| cluster as _),
+        host: start.host,
         attached: Arc::clone(&attached),
         callers: shutdown.callers.watch(),
         operators: shutdown.operators.watch(),
@@ -125,12 +129,11 @@ pub(super) async fn serve(
     let notified = start.inherited.map(InheritedSockets::notify_ready).transpose();
     notified.context("cannot take over from the running edge")?;
     let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
-    let (cluster, registry) = (start.cluster.as_deref(), &*start.registry);
+    let (cluster, registry, node) = (start.cluster.as_deref(), &*start.registry, &config.node);
     let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, state);
     // A standalone edge has no counters that could be missing.
     let may_start_cold = start.role == Role::Node && !start.is_restored;
     let result = async {
-        let node = &config.node;
         let drain = shutdown.run(&mut signals, &health, cluster, node, &acceptors, hot_restart);
         tokio::try_join!(accepting, drain)?;
         shutdown::join(&mut signals, || callers.join()).await

@@ -46,6 +46,7 @@ pub use self::leases::{
 };
 pub use self::node::{count_exports, set_disk_space, set_dropped, set_ledger_info, set_time};
 pub(crate) use self::process::process;
+pub use self::process::process_cpu_seconds;
 pub use self::tls::{
     AcmeGauges, handshake_failures, set_acme, tls_loaded, tls_recovered, tls_rejected,
     unauthenticated_peers,

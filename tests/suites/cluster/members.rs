@@ -124,6 +124,8 @@ async fn wait_audit(
 async fn counters_recover_from_last_node() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
     let mut history = Callers::new(&cluster, 2)?.run(check, 20).await?;
+    // A response proves only that a majority has the hit. A report waits for its own replica.
+    cluster.node("c")?.run_json(&["counters", "find", "costly"])?;
     cluster.kill("a")?;
     cluster.kill("b")?;
     let backup = cluster.dir().join("copy");

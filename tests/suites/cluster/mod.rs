@@ -13,6 +13,7 @@ pub(crate) mod faults;
 pub(crate) mod feature_levels;
 mod handover;
 mod host_faults;
+mod leader;
 mod ledger_skew;
 mod members;
 mod partitions;

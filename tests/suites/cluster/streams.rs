@@ -97,6 +97,7 @@ async fn busy_agent_finds_the_leaders_and_counts_exactly() -> anyhow::Result<()>
     };
     let calls = under_load(call, async |calls| {
         for node in cluster.nodes() {
+            cluster.transfer(1, node.name()).await?;
             wait::until("calls at every leader", TIMEOUT, async || match node.status() {
                 Ok(status) if status["asked"]["calls"].as_u64() > Some(100) => Probe::Ready(()),
                 seen => Probe::NotYet(format!("{seen:?}")),

@@ -42,7 +42,7 @@ const PANELS: &[Panel] = &[
     Panel {
         kind: TimeSeries,
         title: "Raft leaders by member",
-        description: "Raft groups that each member leads. Leaders are normally spread evenly.",
+        description: "Raft groups that each member leads. One member leads all while it has room.",
         unit: Count,
         queries: &[("{{instance}}", "sum by (instance) (tollgate_raft_leads{SCOPE})")],
     },

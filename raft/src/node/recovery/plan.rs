@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::bootstrap::{PeerInfo, StoredLog, StoredLogs};
-use crate::election::is_quorum;
 use crate::group::GroupId;
 use crate::meta::{ClusterId, Names};
+use crate::types::is_quorum;
 use crate::types::{LogId, Membership, NodeId, log_id};
 
 /// One group, as the responding nodes describe it.

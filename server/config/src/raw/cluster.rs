@@ -99,9 +99,11 @@ pub(crate) struct RawCluster {
     /// `tollgate status` warns of a value that is too short for the network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) election_timeout: Option<Millis<50, MINUTE>>,
-    /// Names of the members that lead the Raft groups while they are healthy. Default: all members.
+    /// Names of the members that lead the Raft groups while they are healthy. Default: all members,
+    /// in the order of their names.
     ///
-    /// Set the same list on all members. See `docs/regions.md#place-the-leaders`.
+    /// The first one leads all groups until it runs out of CPU. Set the same list on all members.
+    /// See `docs/regions.md#place-the-leaders`.
     pub(crate) preferred_leaders: Vec<String>,
 }
 

@@ -11,7 +11,8 @@ use super::bounded::{DAY, Integer, MINUTE, Millis, SECOND};
 pub(crate) struct RawNode {
     /// Number of threads that serve requests. 0 starts one per core. Default: 0.
     ///
-    /// A cluster member starts as many again for its Raft groups, at most one per group.
+    /// A cluster member with one or two runs its Raft groups on the first. With more, it starts as
+    /// many again for its groups, at most one per group.
     pub(crate) workers: Integer<0, 1_024>,
     /// Time for which the node keeps serving after SIGTERM while its health checks fail, so that
     /// load balancers can remove it. Default: 5s.

@@ -242,6 +242,11 @@ impl Decider {
         }
     }
 
+    /// See [`ReplicatedStore::invites_calls`].
+    pub(crate) fn invites_calls(&self) -> bool {
+        matches!(&self.ledger.backend, Backend::Replicated(store) if store.invites_calls())
+    }
+
     /// The secret that keys are hashed with.
     pub fn secret(&self) -> &KeySecret {
         &self.ledger.secret

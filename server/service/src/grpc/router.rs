@@ -254,13 +254,14 @@ fn health_route(
     Route::new(HEALTH, move |request| {
         let (call, draining) = (server.clone().call(request), draining.clone());
         let is_cut_off = registry.has_store() && registry.is_stale(CUT_OFF_AFTER);
-        let deduplicates = decider.deduplicates();
+        let flags = [
+            (DEDUPLICATES_HEADER, decider.deduplicates()),
+            (NodeCheck::CUT_OFF_HEADER, is_cut_off),
+            (NodeCheck::LEADER_HEADER, decider.invites_calls()),
+        ];
         Box::pin(call.map_ok(move |mut response| {
-            if deduplicates {
-                response.headers_mut().insert(DEDUPLICATES_HEADER, 1.into());
-            }
-            if is_cut_off {
-                response.headers_mut().insert(NodeCheck::CUT_OFF_HEADER, 1.into());
+            for (name, _) in flags.into_iter().filter(|(_, is_set)| *is_set) {
+                response.headers_mut().insert(name, 1.into());
             }
             response.map(|body| Body::new(DrainBody::new(body, &draining)))
         }))

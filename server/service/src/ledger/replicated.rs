@@ -42,6 +42,11 @@ pub trait ReplicatedStore: Send + Sync {
         true
     }
 
+    /// Whether this member leads all groups, and has room for all calls.
+    fn invites_calls(&self) -> bool {
+        false
+    }
+
     /// Whether the groups keep [bills](tollgate_core::bill).
     fn keeps_bills(&self) -> bool {
         true

@@ -24,11 +24,16 @@ pub(crate) fn process() -> String {
             page.sample(name, &[], bytes);
         }
     }
-    if let Some(seconds) = cpu_seconds(&process_file("stat")) {
+    if let Some(seconds) = process_cpu_seconds() {
         page.family(CPU);
         page.sample(CPU, &[], seconds);
     }
     page.into_text()
+}
+
+/// The CPU time of this process, if the system provides it.
+pub fn process_cpu_seconds() -> Option<f64> {
+    cpu_seconds(&process_file("stat"))
 }
 
 /// The 14th and 15th fields (proc_pid_stat(5)), in hundredths of a second. The second field, in
