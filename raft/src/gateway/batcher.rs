@@ -60,7 +60,7 @@ pub(super) struct BatchContext {
     pub(super) timing: Arc<Timing>,
     pub(super) stats: Arc<GatewayStats>,
     pub(super) leaderless: LeaderlessTimer,
-    /// Cheaper for a batch to wait for than [`GroupHandle::leader_changed`].
+    /// Signals a change of the leader, more cheaply than [`GroupHandle::leader_changed`].
     pub(super) leader_changed: Notify,
 }
 

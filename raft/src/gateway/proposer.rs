@@ -87,7 +87,7 @@ impl Proposer {
         let mut ticker = tokio::time::interval(TICK_INTERVAL);
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticker.reset();
-        // In a set, it is polled only when it is woken.
+        // `FuturesUnordered` polls this future only when it is woken, not for every batch.
         let mut changed = FuturesUnordered::from_iter([self.group.leader_changed()]);
         let (mut waiting, mut is_due) = (Vec::<Proposal>::new(), false);
         let (mut check_bytes, mut unchecked_bytes) = (self.capacity.check_bytes(), 0);

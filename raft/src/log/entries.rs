@@ -123,7 +123,8 @@ impl Entries {
         Ok(())
     }
 
-    /// The original would keep its whole network buffer, or a page among short-lived allocations.
+    /// Copies an entry's data. The original would keep its whole network buffer, or a page among
+    /// short-lived allocations.
     fn copy(&mut self, data: &[u8]) -> Bytes {
         if data.len() > CHUNK_BYTES / 4 {
             return Bytes::copy_from_slice(data);

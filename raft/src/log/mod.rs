@@ -148,7 +148,7 @@ impl MemoryLog {
         self.shared.state.lock().entries.purgeable(retention, now)
     }
 
-    /// The last index that no member needs from this one, unless it is purged.
+    /// The last index that all members have; `None` if it is purged already.
     pub(crate) fn replicated(&self) -> Option<u64> {
         let state = self.shared.state.lock();
         let purged = state.entries.purged().map_or(0, |purged| purged.index);

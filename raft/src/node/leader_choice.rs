@@ -20,8 +20,8 @@ use crate::network::PeerPool;
 use crate::progress::GroupProgress;
 use crate::types::NodeId;
 
-/// A member that is farther from a majority would slow every call, and leads all groups only if the
-/// operator prefers it.
+/// The longest round trip to a majority at which a member leads all groups without being preferred.
+/// A farther one would slow every call.
 const NEAR_MAX: Duration = Duration::from_millis(10);
 
 /// Collects the inputs for choosing a group's leader.
