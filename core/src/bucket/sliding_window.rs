@@ -14,6 +14,7 @@
 //! sub-window counting; a new length uses another bucket.
 
 use std::collections::VecDeque;
+use std::ops::RangeBounds;
 use std::time::Duration;
 
 use super::compact::NUMBER_MAX;
@@ -185,25 +186,36 @@ impl SlidingWindow {
     /// Rolls back hits admitted at `charged_at`, only from their own run, because later runs expire
     /// later.
     pub fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
-        self.expire(now);
-        let at = counted_at(quota, charged_at);
-        let Ok(index) = self.runs.binary_search_by_key(&at, |run| run.at) else { return };
-        let Some(run) = self.runs.get_mut(index) else { return };
-        let taken = run.hits.min(hits);
-        run.hits -= taken;
-        self.hits -= taken;
-        if run.hits == 0 {
-            self.runs.remove(index);
-        }
-        self.shrink();
+        self.take_own(quota, hits, charged_at, now);
     }
 
     /// Like [`Self::roll_back`], but goes on with earlier runs: a refund that has taken these hits
     /// would otherwise have taken those.
-    pub(super) fn undo(&mut self, quota: &Quota, mut hits: u64, charged_at: Now, now: Now) {
+    pub(super) fn undo(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
+        let missing = self.take_own(quota, hits, charged_at, now);
+        self.take(missing, ..counted_at(quota, charged_at));
+    }
+
+    /// Removes `hits` from the run that has counted them, and returns the number that it lacks.
+    fn take_own(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) -> u64 {
         self.expire(now);
-        let at = counted_at(quota, charged_at);
-        for run in self.runs.iter_mut().rev().filter(|run| run.at <= at) {
+        let own = Run { at: counted_at(quota, charged_at), hits };
+        let missing = self.take(hits, own.at..=own.at);
+        // Hits that have expired are missing too, and then the debt is that of other requests.
+        if !quota.undoes_debt || own.is_expired(self.length, now) {
+            return missing;
+        }
+        // Debt counts at the end of its sub-window, and so do all hits that follow it until then.
+        let end = sub_window_end(self.length, charged_at);
+        self.take(missing, end..=end)
+    }
+
+    /// Removes the latest `hits` of the runs in `times`, and returns the number that they lack.
+    fn take(&mut self, mut hits: u64, times: impl RangeBounds<LogTime>) -> u64 {
+        if hits == 0 {
+            return 0;
+        }
+        for run in self.runs.iter_mut().rev().filter(|run| times.contains(&run.at)) {
             let taken = run.hits.min(hits);
             run.hits -= taken;
             self.hits -= taken;
@@ -211,6 +223,7 @@ impl SlidingWindow {
         }
         self.runs.retain(|run| run.hits > 0);
         self.shrink();
+        hits
     }
 
     /// Time until the same charge would pass without further hits. For a charge above the limit,

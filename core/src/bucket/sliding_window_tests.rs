@@ -154,3 +154,26 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn undo_finds_debt_and_the_hits_after_it() {
+    let quota = quota(2, Window::from_unit(Unit::Hour));
+    let second = |count: u64| at(count * NANOS_PER_SECOND);
+    for undo in [SlidingWindow::undo, SlidingWindow::roll_back] {
+        let mut window = SlidingWindow::new(quota.window);
+        assert!(hit(&mut window, &quota, 1));
+        let before = window.clone();
+        window.overdraw(5, second(2));
+        undo(&mut window, &quota, 4, second(2), second(3));
+        assert!(hit(&mut window, &Quota { limit: 3, ..quota }, 4));
+        undo(&mut window, &quota, 1, second(4), second(5));
+        assert_eq!(window.hits, 2);
+
+        let mut expired = window.clone();
+        undo(&mut expired, &quota, 1, second(1), second(3_601));
+        assert_eq!(expired.hits, 1, "an expired hit frees no debt");
+
+        undo(&mut window, &quota, 1, second(2), second(6));
+        assert_eq!(window, before);
+    }
+}

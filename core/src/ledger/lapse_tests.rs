@@ -2,7 +2,7 @@
 
 use super::fixtures::*;
 use crate::bucket::{Line, Span};
-use crate::command::{ChargeOp, Command, HoldAction, UpdateResult};
+use crate::command::{Atomicity, ChargeOp, Command, HoldAction, UpdateResult};
 use crate::limit::{Quota, Storage, Unit};
 use crate::replica::fixtures::restore;
 use crate::reservation::{HOLD_TERM, LAPSED_TERM};
@@ -59,6 +59,20 @@ fn late_cost_corrects_every_algorithm() {
             ledger.wait(HOLD_TERM).update(1, cost(hits));
             assert_eq!(ledger.counts(&budget), (0, hits));
         }
+    }
+}
+
+/// Found by seed 1926 of the cluster's simulation.
+#[test]
+fn late_cost_corrects_an_estimate_that_became_debt() {
+    for quota in quotas(10, Unit::Year) {
+        let quota = Quota { keeps_books: true, ..quota.with_overdraft() };
+        let budget = op(0, quota, 8);
+        let mut ledger = running(budget.clone());
+        let charges = vec![op(0, quota, 3)];
+        ledger.run(Command::Charge { charges, atomicity: Atomicity::Independent });
+        ledger.wait(HOLD_TERM).update(1, cost(2));
+        assert_eq!(ledger.counts(&budget), (0, 5), "{:?}", quota.algorithm);
     }
 }
 

@@ -113,6 +113,9 @@ pub struct Quota {
     /// Whether the rules of feature level 16 apply: a durable counter keeps its grants and its
     /// [lines](crate::bucket::Line), and an admission can be settled after its expiry.
     pub keeps_books: bool,
+    /// Whether undoing a charge also finds the hits that a small sliding window has recorded as
+    /// debt. Other algorithms always find them.
+    pub undoes_debt: bool,
     /// The setting that supplied the numbers.
     pub source: QuotaSource,
 }
@@ -140,6 +143,7 @@ impl Quota {
             notifies: false,
             keeps_old_days: false,
             keeps_books: false,
+            undoes_debt: true,
             source: QuotaSource::LIMIT,
         }
     }

@@ -31,8 +31,8 @@ use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
     LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES,
     LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS,
-    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_WEIGHTS, Layout, META_GROUP, MetaState,
-    Precondition, RecordWrite,
+    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT, LEVEL_OF_WEIGHTS, Layout,
+    META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -55,6 +55,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
             counts_refused: false,
             penalty_max,
             tracks_last_request: false,
+            undoes_debt: algorithm != Algorithm::SlidingWindow,
             source: QuotaSource::UNKNOWN,
             ..Quota::per_window(10, window)
         },
@@ -128,6 +129,9 @@ fn batches(level: u32) -> Vec<Batch> {
         calls.extend(decisions(time_of(calls.len())));
     }
     calls.extend(accounts::bills(level, time_of(calls.len())));
+    if level >= LEVEL_OF_UNDONE_DEBT {
+        calls.extend(undone_debts(time_of(calls.len())).map(Call::new));
+    }
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
@@ -155,6 +159,19 @@ fn decisions(charged_at: Now) -> [Call; 4] {
         call,
         reset,
         Call::new(Command::Undo { charges, before: vec![0; 3], charged_at }),
+    ]
+}
+
+/// The debts of two sliding windows, of which the one without the flag keeps its hits.
+fn undone_debts(charged_at: Now) -> [Command; 2] {
+    let debt = |number, undoes_debt| {
+        let op = charging(number, Charge::Hits(99));
+        ChargeOp { quota: Quota { undoes_debt, ..op.quota.with_overdraft() }, ..op }
+    };
+    let charges = vec![debt(700, true), debt(703, false)];
+    [
+        Command::Charge { charges: charges.clone(), atomicity: Atomicity::Independent },
+        Command::Undo { charges, before: vec![0; 2], charged_at },
     ]
 }
 

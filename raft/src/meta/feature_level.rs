@@ -25,7 +25,8 @@
 /// | 15 | sources of quotas; IDs of decisions; undoing by counter; idempotency keys across groups |
 /// | 16 | bought credits apart; itemized totals; late costs |
 /// | 17 | bills that a proxy can void; receipts that last for days |
-pub const LEVEL_MAX: u32 = 17;
+/// | 18 | undoing the debt of a small sliding window |
+pub const LEVEL_MAX: u32 = 18;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -89,3 +90,6 @@ pub const LEVEL_OF_BOOKS: u32 = 16;
 
 /// The first level at which groups keep the bills of recent requests.
 pub const LEVEL_OF_BILLS: u32 = 17;
+
+/// The first level at which a small sliding window gives back hits that it has recorded as debt.
+pub const LEVEL_OF_UNDONE_DEBT: u32 = 18;
