@@ -4,13 +4,14 @@
 //! result and the claims; current validity is rechecked on each use. Bad signatures go to a small
 //! negative cache, so a flood costs the sender more than the node and evicts no valid token.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
-use tollgate_core::time::Wall;
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 use super::VerifiedToken;
 use super::token::Digest;
@@ -31,12 +32,17 @@ const ENTRY_BYTES: u64 = 256;
 /// Estimated size of a token, for the initial capacity.
 const TOKEN_BYTES: u64 = 4 * 1024;
 
+/// The most tokens that one sweep frees, because a request waits for it.
+const SWEPT_MAX: usize = 256;
+
 /// Caches the tokens of all providers.
 pub struct TokenCache {
     valid: Cache<CacheKey, Entry<Arc<VerifiedToken>>, Weight>,
     /// Records the key set used, since other keys may verify the token.
     invalid: Cache<CacheKey, Entry<Weak<KeySet>>>,
     providers: AtomicU64,
+    /// The time of the last sweep, in whole seconds.
+    swept_at: AtomicU64,
 }
 
 /// Identifies a provider in one configuration; a reload assigns a new id, invalidating its entries.
@@ -70,6 +76,7 @@ impl TokenCache {
             valid: Cache::with_weighter(tokens, bytes, Weight),
             invalid: Cache::new(invalid),
             providers: AtomicU64::new(0),
+            swept_at: AtomicU64::new(0),
         }
     }
 
@@ -95,6 +102,21 @@ impl TokenCache {
         let until = now.plus(TTL_MAX);
         let until = expiry.map_or(until, |expiry| expiry.min(until));
         self.valid.insert(key, Entry { from: now, until, value: token });
+        self.sweep(now);
+    }
+
+    /// Frees expired tokens, once a second. Otherwise even a trickle of new ones fills the cache.
+    fn sweep(&self, now: Wall) {
+        let second = now.as_nanos() / NANOS_PER_SECOND;
+        if self.swept_at.swap(second, Ordering::Relaxed) == second {
+            return;
+        }
+        let swept = Cell::new(0);
+        self.valid.retain(|_, entry| {
+            let is_kept = now < entry.until || swept.get() == SWEPT_MAX;
+            swept.set(swept.get() + usize::from(!is_kept));
+            is_kept
+        });
     }
 
     pub(super) fn remove(&self, key: &CacheKey) {

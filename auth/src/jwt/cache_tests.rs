@@ -180,3 +180,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn new_token_frees_expired_ones() {
+    let idp = Idp::new(&[&OLD]);
+    let cached = [0_u64, 30, 61].map(|seconds| {
+        let text = OLD.token(&with(&claims(), "sub", json!(seconds.to_string())));
+        let Verification::Verified(token) = idp.verify_at(&text, at(NOW + seconds)) else {
+            panic!("the token is valid");
+        };
+        Arc::downgrade(&token)
+    });
+    assert_eq!(cached.map(|token| token.strong_count()), [0, 1, 1]);
+}
