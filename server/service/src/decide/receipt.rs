@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use aws_lc_rs::aead::{AES_128_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
+use aws_lc_rs::aead::{AES_128_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -88,8 +88,12 @@ impl Decider {
             !matches!(&self.ledger.backend, Backend::Replicated(it) if !it.keeps_bills());
         let mut bytes =
             edge::Receipt { rollback: Some((&call).into()), due, uses_bills }.encode_to_vec();
-        let nonce = self.receipt_key()?.seal_in_place_append_tag(Aad::empty(), &mut bytes).ok()?;
-        bytes.extend(nonce.as_ref());
+        // AWS-LC's own generator would block this thread for tens of milliseconds to seed itself.
+        let mut nonce = [0; NONCE_LEN];
+        getrandom::fill(&mut nonce).ok()?;
+        let key = self.receipt_key()?;
+        key.seal_in_place_append_tag(Nonce::from(&nonce), Aad::empty(), &mut bytes).ok()?;
+        bytes.extend(nonce);
         Some(STANDARD.encode(bytes).into())
     }
 
@@ -161,11 +165,11 @@ impl Decider {
         (tag.sequence >= tag.oldest).then_some(Call { decision: Some(tag), ..call })
     }
 
-    fn receipt_key(&self) -> Option<RandomizedNonceKey> {
+    fn receipt_key(&self) -> Option<LessSafeKey> {
         // Not UTF-8, so that no caller's text has this fingerprint.
         let key = self.secret().fingerprint(b"\xffreceipt");
         let bytes = [key.high(), key.low()].map(u64::to_le_bytes);
-        RandomizedNonceKey::new(&AES_128_GCM, bytes.as_flattened()).ok()
+        UnboundKey::new(&AES_128_GCM, bytes.as_flattened()).ok().map(LessSafeKey::new)
     }
 }
 
