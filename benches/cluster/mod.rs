@@ -79,6 +79,8 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     ));
     if is_selected(&arguments.cases, round::NAME) {
         measure_round(arguments, report).await?;
+    } else if !arguments.against.is_empty() || arguments.loads != Load::value_variants() {
+        anyhow::bail!("`--load` and `--against` need the case `round`; add `--case round`");
     }
     if arguments.cases == [round::NAME] {
         return Ok(());

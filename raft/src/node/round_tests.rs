@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use openraft::raft::VoteRequest;
+
 use super::NodeOptions;
 use super::cluster_tests::{last_applied, others, write};
-use super::fixture::{NAMES, Nodes, advance, options, simulate, wait_until};
+use super::fixture::{NAMES, Nodes, advance, options, run_on, simulate, wait_until};
+use crate::types::{RaftVote, log_id};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -140,4 +143,22 @@ fn groups_of_a_lost_leader_elect_together() {
             assert!((0..=2).all(is_led), "seed {seed}");
         });
     }
+}
+
+#[test]
+fn candidate_grants_no_pre_vote() {
+    simulate(66, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let (group, rival) = (nodes.group("b", 1), nodes.node("c").id());
+        nodes.crash("a");
+        nodes.crash("c");
+        advance(MS * 2_000).await;
+        let request = VoteRequest::new(RaftVote::new(99, rival), Some(log_id(98, 1_000)));
+        let grants = async move {
+            let before = group.handle_pre_vote(&request).vote_granted;
+            group.stand().await;
+            [before, group.handle_pre_vote(&request).vote_granted]
+        };
+        assert_eq!(run_on(&nodes.node("b"), grants).await, [true, false]);
+    });
 }
