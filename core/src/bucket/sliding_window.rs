@@ -201,7 +201,7 @@ impl SlidingWindow {
         self.expire(now);
         let own = Run { at: counted_at(quota, charged_at), hits };
         let missing = self.take(hits, own.at..=own.at);
-        // Hits that have expired are missing too, and then the debt is that of other requests.
+        // After its own run has expired, the missing hits do not prove that the charge was debt.
         if !quota.undoes_debt || own.is_expired(self.length, now) {
             return missing;
         }

@@ -106,6 +106,7 @@ impl From<&Quota> for wire::Quota {
             overdraws: quota.overdraws(),
             source: quota.source.0,
             keeps_books: quota.keeps_books,
+            // Other algorithms ignore the flag, so their entries omit its three bytes.
             undoes_debt: quota.undoes_debt && quota.algorithm == Algorithm::SlidingWindow,
             long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
