@@ -67,9 +67,8 @@ async fn edit_applies_and_keeps_counts() -> anyhow::Result<()> {
     expect_limit(&hit(&tollgate, "a").await?, 50, 46)?;
     // In place, as a shell's redirection writes it.
     fs::write(tollgate.limits_dir().join("a.yaml"), limits("a", 40))?;
-    expect_loads(&tollgate, 3, 0).await?;
-    expect_limit(&hit(&tollgate, "a").await?, 40, 35)?;
     let loaded = tollgate.wait_events("config_loaded", 3).await?;
+    expect_limit(&hit(&tollgate, "a").await?, 40, 35)?;
     ensure!(loaded.len() == 3, "{loaded:?}");
     ensure!(loaded[0]["domains"] == 1 && loaded[0]["limits"] == 2, "{loaded:?}");
     ensure!(loaded[0]["hash"] != loaded[1]["hash"], "{loaded:?}");
@@ -171,7 +170,7 @@ async fn config_reload_reports_restart_keys() -> anyhow::Result<()> {
     ensure!(warning["keys"] == "node.workers", "{warning}");
     // What it lists now is watched, too.
     fs::write(more.join("b.yaml"), limits("b", 9))?;
-    expect_loads(&tollgate, 3, 0).await?;
+    tollgate.wait_events("config_loaded", 3).await?;
     expect_limit(&hit(&tollgate, "b").await?, 9, 7)
 }
 
@@ -186,7 +185,7 @@ async fn sighup_reloads_unwatched_changes() -> anyhow::Result<()> {
     expect_loads(&tollgate, 2, 0).await?;
     fs::write(&target, limits("h", 20))?;
     tollgate.process().signal(Signal::Hangup)?;
-    expect_loads(&tollgate, 3, 0).await?;
+    tollgate.wait_events("config_loaded", 3).await?;
     expect_limit(&hit(&tollgate, "h").await?, 20, 19)
 }
 
@@ -331,7 +330,8 @@ async fn expect_limit_soon(tollgate: &Tollgate, domain: &str, number: u32) -> an
     .await
 }
 
-/// Waits for exactly these counts of successful and failed loads.
+/// Waits for exactly these counts of successful and failed loads. Not for a write in place: on a
+/// slow disk, the node reads and rejects the truncated file first.
 async fn expect_loads(tollgate: &Tollgate, ok: u32, failed: u32) -> anyhow::Result<()> {
     let expected = [ok, failed].map(|count| count.to_string());
     let names = ["ok", "failed"]
