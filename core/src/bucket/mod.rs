@@ -171,7 +171,7 @@ impl Bucket {
         // A penalty refuses without bringing the algorithm up to date.
         plain.charge(quota, Charge::Hits(0), now);
         match plain {
-            PlainBucket::SlidingWindow(window) => window.overdraw(hits, now),
+            PlainBucket::SlidingWindow(window) => window.overdraw(quota, hits, now),
             PlainBucket::Compact(compact) if compact.kind == Kind::FixedWindow => {
                 *compact = FixedWindow::from(*compact).overdrawn(hits).into();
             }

@@ -149,11 +149,13 @@ impl SlidingWindow {
         self.shrink();
     }
 
-    /// Adds hits beyond the limit, which expire like any others. They count by sub-window, because
-    /// the limit no longer bounds the number of runs.
-    pub(super) fn overdraw(&mut self, hits: u64, now: Now) {
+    /// Adds hits beyond the limit, which expire like any others. The limit no longer bounds the
+    /// number of runs, so after [`EXACT_LIMIT_MAX`] runs they count by sub-window.
+    pub(super) fn overdraw(&mut self, quota: &Quota, hits: u64, now: Now) {
         let hits = hits.min(NUMBER_MAX.saturating_sub(self.hits));
-        self.add(hits, sub_window_end(self.length, now));
+        let has_room = quota.undoes_debt && (self.runs.len() as u64) < EXACT_LIMIT_MAX;
+        let at = if has_room { counted_at(quota, now) } else { sub_window_end(self.length, now) };
+        self.add(hits, at);
     }
 
     fn add(&mut self, hits: u64, at: LogTime) {
@@ -205,7 +207,7 @@ impl SlidingWindow {
         if !quota.undoes_debt || own.is_expired(self.length, now) {
             return missing;
         }
-        // Debt counts at the end of its sub-window, and so do all hits that follow it until then.
+        // Debt may count at the end of its sub-window, and then so do the hits that follow it.
         let end = sub_window_end(self.length, charged_at);
         self.take(missing, end..=end)
     }

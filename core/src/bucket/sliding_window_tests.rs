@@ -163,7 +163,7 @@ fn undo_finds_debt_and_the_hits_after_it() {
         let mut window = SlidingWindow::new(quota.window);
         assert!(hit(&mut window, &quota, 1));
         let before = window.clone();
-        window.overdraw(5, second(2));
+        window.overdraw(&Quota { undoes_debt: false, ..quota }, 5, second(2));
         undo(&mut window, &quota, 4, second(2), second(3));
         assert!(hit(&mut window, &Quota { limit: 3, ..quota }, 4));
         undo(&mut window, &quota, 1, second(4), second(5));
@@ -175,5 +175,40 @@ fn undo_finds_debt_and_the_hits_after_it() {
 
         undo(&mut window, &quota, 1, second(2), second(6));
         assert_eq!(window, before);
+    }
+}
+
+#[test]
+fn debt_expires_at_its_own_time() {
+    let quota = quota(1, Window::from_unit(Unit::Hour));
+    let mut window = SlidingWindow::new(quota.window);
+    window.overdraw(&quota, 5, at(2 * NANOS_PER_SECOND));
+    assert_eq!([3_601, 3_602].map(|second| hit(&mut window, &quota, second)), [false, true]);
+}
+
+#[test]
+fn undo_after_a_refund_leaves_later_debt() {
+    let quota = quota(2, Window::from_unit(Unit::Hour));
+    let second = |count: u64| at(count * NANOS_PER_SECOND);
+    let mut window = SlidingWindow::new(quota.window);
+    assert!(hit(&mut window, &quota, 1) && hit(&mut window, &quota, 1_000));
+    window.charge(&quota, Charge::Refund(1), second(1_001));
+    window.overdraw(&quota, 5, second(1_002));
+    window.undo(&quota, 1, second(1_000), second(1_003));
+    assert_eq!(window.runs, [Run { at: second(1_002).log, hits: 5 }]);
+}
+
+#[test]
+fn steady_debt_is_bounded_and_can_be_undone() {
+    let quota = quota(2, Window::from_unit(Unit::Hour));
+    let second = |count: u64| at(count * NANOS_PER_SECOND);
+    let mut window = SlidingWindow::new(quota.window);
+    for now in 1..10_000 {
+        window.expire(second(now));
+        let before = window.hits;
+        window.overdraw(&quota, 3, second(now));
+        window.roll_back(&quota, 2, second(now), second(now));
+        assert_eq!(window.hits, before + 1);
+        assert!(window.runs.len() <= RUNS_MAX);
     }
 }

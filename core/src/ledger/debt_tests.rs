@@ -16,8 +16,8 @@ const NANO: Duration = Duration::from_nanos(1);
 
 #[test]
 fn debt_lasts_about_one_window() {
-    // A sliding window adds a sub-window, and a token bucket the time for the next hit.
-    let due = [(1_000, 60_000_000), (1_000, 60_937_500), (20, 66_000_000)];
+    // A token bucket adds the time for the next hit.
+    let due = [(1_000, 60_000_000), (1_000, 60_000_000), (20, 66_000_000)];
     for (quota, (counted, micros)) in quotas(10, Unit::Minute).into_iter().zip(due) {
         let mut ledger = Ledger::new();
         ledger.hit(quota.with_overdraft(), 500);

@@ -113,8 +113,8 @@ pub struct Quota {
     /// Whether the rules of feature level 16 apply: a durable counter keeps its grants and its
     /// [lines](crate::bucket::Line), and an admission can be settled after its expiry.
     pub keeps_books: bool,
-    /// Whether undoing a charge also finds the hits that a small sliding window has recorded as
-    /// debt. Other algorithms always find them.
+    /// Whether a small sliding window records debt at its own time, and finds it when the charge is
+    /// undone. Other algorithms always find it.
     pub undoes_debt: bool,
     /// The setting that supplied the numbers.
     pub source: QuotaSource,

@@ -230,7 +230,7 @@ pub struct Quota {
     /// expiry. Requires feature level 16.
     #[prost(bool, tag = "16")]
     pub keeps_books: bool,
-    /// If true, undoing a charge also finds the hits that a sliding window has recorded as debt. Other
+    /// If true, a small sliding window records debt at its own time, and an undo finds it. Other
     /// algorithms ignore it. Requires feature level 18.
     #[prost(bool, tag = "17")]
     pub undoes_debt: bool,
