@@ -379,7 +379,7 @@ impl Group {
         }
     }
 
-    /// Whether the group ever had members.
+    /// Whether this replica has an entry, or has voted.
     pub(crate) async fn is_initialized(&self) -> Result<bool, Fatal<TypeConfig>> {
         self.raft.is_initialized().await
     }

@@ -4,16 +4,20 @@
 //! rule is needed for safety: a node that has deleted its replica must not help to elect a leader
 //! that lacks what the replica had acknowledged.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::Instant as _;
 use openraft::errors::RaftError;
-use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use openraft::{EntryPayload, Instant as _};
 use openraft_rt::WatchReceiver as _;
 
 use super::Group;
-use crate::types::{Instant, LogId, TypeConfig};
+use crate::types::{Entry, Instant, LogId, Member, NodeId, RaftVote, TypeConfig, log_id};
+
+/// The leader of term 0, which has no election. `NO_LEADER` would mark the log as a recovery.
+const FIRST_ENTRY_SENDER: NodeId = 0;
 
 /// This node's state as a candidate.
 #[derive(Default)]
@@ -116,6 +120,26 @@ impl Group {
         let own = self.raft.with_raft_state(|state| *state.vote_ref()).await?;
         request.leadership_transfer_from = Some(own);
         self.raft.vote(request).await
+    }
+
+    /// Stores the entry of [`Group::initialize`], but starts no election. A replica needs it before
+    /// its first vote: afterwards only a leader can send it, and without it no replica stands.
+    pub(crate) async fn store_first_entry(&self, members: BTreeMap<NodeId, Member>) {
+        let entry =
+            Entry { log_id: log_id(0, 0), payload: EntryPayload::Membership(members.into()) };
+        let request = AppendEntriesRequest {
+            vote: RaftVote::new_committed(0, FIRST_ENTRY_SENDER),
+            prev_log_id: None,
+            entries: vec![entry],
+            leader_commit: None,
+        };
+        // A group that has stopped fails the vote too.
+        let _ = self.raft.append_entries(request).await;
+    }
+
+    /// Whether this incarnation has never had an entry. It may have voted.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.last_acked().is_none()
     }
 
     /// The last entry that this incarnation has acknowledged, in this replica or a deleted one.

@@ -13,18 +13,20 @@ use tollgate_proto::peer::snapshot_request::Part;
 use tonic::{Status, Streaming};
 
 use super::convert;
+use super::handler::PeerHandler;
 use crate::codec::MalformedError;
 use crate::group::Group;
 use crate::machine::StateView;
 use crate::meta::{ClusterId, MetaState};
 use crate::snapshot::{self, BlockingExecutor, GroupRef, SnapshotData, SnapshotReceiver};
 use crate::snapshot_progress::SNAPSHOT_STALL_TIMEOUT;
-use crate::types::{NodeId, RaftVote, TypeConfig};
+use crate::types::{NodeId, RaftVote, TypeConfig, log_id};
 
 /// Idle timeout while receiving a snapshot.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn handle_beat(
+    node: &dyn PeerHandler,
     group: &Group,
     from: NodeId,
     kind: Option<RequestKind>,
@@ -39,6 +41,12 @@ pub(super) async fn handle_beat(
         }
         RequestKind::Vote(request) => {
             let request = convert::read_vote_request(from, request)?;
+            // Such a candidate asks only the initial members, which all know that entry.
+            if request.last_log_id == Some(log_id(0, 0))
+                && let Some(members) = node.missing_members(group)
+            {
+                group.store_first_entry(members).await;
+            }
             let response = group.handle_vote(request).await.map_err(|fatal| unavailable(&fatal))?;
             ResponseKind::Vote(convert::vote_response(&response))
         }

@@ -1,5 +1,6 @@
 //! The node's interface for the peer service.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -23,6 +24,11 @@ pub(crate) trait PeerHandler: Send + Sync + 'static {
     /// The same for a read of its log, which also a node that waits for a quorum allows.
     fn stored_group(&self, route: &message::Route) -> Result<Arc<Group>, Status> {
         self.group(route)
+    }
+
+    /// The members that the group's first entry lists, if this node has yet to store that entry.
+    fn missing_members(&self, _group: &Group) -> Option<BTreeMap<NodeId, Member>> {
+        None
     }
 
     /// Whether a message that is for no single group is for this node.

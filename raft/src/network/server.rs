@@ -223,8 +223,8 @@ impl peer_server::Peer for PeerService {
         let route = route.ok_or(MalformedError("missing field `route`"))?;
         let group = self.handler.group(&route)?;
         self.check_candidate(&group, route.from, kind.as_ref())?;
-        let result =
-            tokio::time::timeout(CALL_TIMEOUT, handle_beat(&group, route.from, kind)).await;
+        let handled = handle_beat(&*self.handler, &group, route.from, kind);
+        let result = tokio::time::timeout(CALL_TIMEOUT, handled).await;
         let kind = result.map_err(|_| {
             Status::deadline_exceeded("timed out waiting for the Raft group to handle the request")
         })??;

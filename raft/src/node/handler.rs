@@ -1,5 +1,6 @@
 //! A node's handler for peer RPCs, before and after it becomes a member.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use tonic::Status;
 
 use super::admission::admit;
 use super::groups::RunningGroups;
+use super::init_groups::lacks_first_entry;
 use super::inner::{InitialState, NodeInner};
 use super::{admin, inspect, ping, record_writes};
 use crate::bootstrap::{InheritedPosition, rank};
@@ -42,6 +44,11 @@ impl PeerHandler for NodeHandler {
             self.0.running().filter(|it| Some(it.cluster) == cluster && it.id == route.to);
         let group = running.and_then(|running| running.group(route.group));
         group.ok_or_else(|| misrouted("the receiving node has no replica of the group"))
+    }
+
+    fn missing_members(&self, group: &Group) -> Option<BTreeMap<NodeId, Member>> {
+        let running = self.0.running().filter(|running| lacks_first_entry(running, group))?;
+        Some(running.initial_members())
     }
 
     fn check_route(&self, route: &message::Route) -> Result<(), Status> {

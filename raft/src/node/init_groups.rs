@@ -8,11 +8,11 @@ use super::Phase;
 use super::bootstrap::PROPOSE_TIMEOUT;
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
-use super::rejoin::is_replaced;
+use super::rejoin::{is_replaced, wait_to_serve};
 use crate::bootstrap::{self, LocalNode, PeerInfo};
 use crate::events::{self, log};
 use crate::group::Group;
-use crate::meta::MetaState;
+use crate::meta::{META_GROUP, MetaState};
 
 /// Interval for checking whether bootstrap has completed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -45,15 +45,14 @@ pub(super) async fn finish_bootstrap(
         }
         let _ = tokio::time::timeout(POLL_INTERVAL, meta.changed()).await;
         // No timeout while there is a leader: it may be sending a large state.
-        polls = if meta.leader().is_some() { 0 } else { polls + 1 };
-        let is_empty = || async { matches!(meta.is_initialized().await, Ok(false)) };
-        if polls > POLLS_MAX && is_empty().await {
+        polls = if has_responsive_leader(node, running) { 0 } else { polls + 1 };
+        if polls > POLLS_MAX && meta.is_empty() {
             return false;
         }
         if polls > 0 && polls % HELLO_POLLS == 0 {
             let local = node.local();
             let responses = bootstrap::hello_all(&node.peers, &local).await;
-            let is_lost = is_any_restarted(running, &responses) && is_empty().await;
+            let is_lost = is_any_restarted(running, &responses) && meta.is_empty();
             if is_lost || is_cluster_gone(running, &local, &responses) {
                 return false;
             }
@@ -75,23 +74,21 @@ pub(super) async fn finish_bootstrap(
 /// is gone: all other nodes respond and none belongs to it. Keeping its state would then block a
 /// new bootstrap.
 pub(super) async fn finish_join(node: &Arc<NodeInner>, running: &RunningGroups) -> bool {
-    let mut polls = 0;
-    while !running.can_serve(node) {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        polls += 1;
-        if polls % HELLO_POLLS == 0 {
-            let local = node.local();
-            let responses = bootstrap::hello_all(&node.peers, &local).await;
-            if is_replaced(running, responses.values())
-                || is_cluster_gone(running, &local, &responses)
-            {
-                return false;
-            }
-        }
+    let is_over = |local: &LocalNode, responses: &BTreeMap<_, _>| {
+        is_replaced(running, responses.values()) || is_cluster_gone(running, local, responses)
+    };
+    if !wait_to_serve(node, running, is_over).await {
+        return false;
     }
     log!(events::CLUSTER_JOINED, cluster = %running.cluster, "joined the cluster");
     node.phase.send_replace(Phase::Member);
     true
+}
+
+fn has_responsive_leader(node: &NodeInner, running: &RunningGroups) -> bool {
+    let Some((id, _)) = running.meta.leader() else { return false };
+    let spec = running.membership.spec();
+    id == running.id || spec.member(id).is_none_or(|it| node.peers.member(it).is_responsive_as(id))
 }
 
 /// Whether an initial member has a new incarnation. It may have been the bootstrapper, the only
@@ -128,15 +125,8 @@ fn has_spec(meta: &Group) -> bool {
 /// The first member initializes the groups, which makes it their leader; the others do so if it is
 /// absent. Initializing twice is harmless: the entry is the same.
 pub(super) async fn init_counter_groups(running: &RunningGroups) {
-    let mut waiting = Vec::new();
-    // A replica that has moved here is empty too, but its group is not.
-    let has_moves = running.membership.spec().layout().is_some();
-    for group in running.counter_replicas().filter(|it| !has_moves && !it.is_below_floor()) {
-        if matches!(group.is_initialized().await, Ok(false)) {
-            waiting.push(group);
-        }
-    }
-    if waiting.is_empty() || !running.initial_members().contains_key(&running.id) {
+    let waiting: Vec<_> = running.replicas().filter(|it| lacks_first_entry(running, it)).collect();
+    if waiting.is_empty() {
         return;
     }
     if running.membership.initial().members().first().is_some_and(|first| first.id == running.id) {
@@ -145,11 +135,18 @@ pub(super) async fn init_counter_groups(running: &RunningGroups) {
         }
     }
     tokio::time::sleep(INIT_GRACE).await;
-    for group in &waiting {
-        if matches!(group.is_initialized().await, Ok(false)) {
-            initialize(running, group).await;
-        }
+    for group in waiting.iter().filter(|group| group.is_empty()) {
+        initialize(running, group).await;
     }
+}
+
+/// Whether this is an initial member's replica of a counter group, and still has no entry.
+pub(super) fn lacks_first_entry(running: &RunningGroups, group: &Group) -> bool {
+    // A replica that has moved here is empty too, but its group is not.
+    group.id() != META_GROUP
+        && group.is_empty()
+        && running.membership.spec().layout().is_none()
+        && running.initial_members().contains_key(&running.id)
 }
 
 async fn initialize(running: &RunningGroups, group: &Group) {

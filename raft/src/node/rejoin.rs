@@ -22,8 +22,8 @@ use crate::types::NodeId;
 /// Interval for checking that every group has a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Polls between membership checks with the peers: 2 s.
-const HELLO_POLLS: u32 = 100;
+/// The time between membership checks with the peers.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long unresponsive peers are retried once a majority has responded.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -94,8 +94,8 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
     // Only now may the node be elected: leaders stamp entries with the recovered time.
     running.open();
     set_phase(node, Phase::Resuming { missing: Vec::new() });
-    let (is_member, ()) =
-        tokio::join!(wait_for_leaders(node, running), init_counter_groups(running));
+    let serves = wait_to_serve(node, running, |_, peers| is_replaced(running, peers.values()));
+    let (is_member, ()) = tokio::join!(serves, init_counter_groups(running));
     if is_member {
         if node.options.peers.len() > 1 {
             log!(
@@ -139,20 +139,33 @@ fn newest_members(running: &RunningGroups, peers: &[&PeerInfo]) -> BTreeSet<Node
     }
 }
 
-async fn wait_for_leaders(node: &NodeInner, running: &RunningGroups) -> bool {
-    let mut polls = 0;
-    // The stored vote names a leader too, but that one may be long gone.
-    while !running.can_serve(node) {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        polls += 1;
-        if polls % HELLO_POLLS == 0 {
-            let responses = bootstrap::hello_all(&node.peers, &node.local()).await;
-            if is_replaced(running, responses.values()) {
-                return false;
+/// Waits until this node can serve. False if its peers' responses show that its membership is over.
+pub(super) async fn wait_to_serve(
+    node: &NodeInner,
+    running: &RunningGroups,
+    is_over: impl Fn(&LocalNode, &BTreeMap<String, PeerInfo>) -> bool,
+) -> bool {
+    let serves = async {
+        // The stored vote names a leader too, but that one may be long gone.
+        while !running.can_serve(node) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let ends = async {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let local = node.local();
+            if is_over(&local, &bootstrap::hello_all(&node.peers, &local).await) {
+                break;
             }
         }
+    };
+    // Concurrently, because a dead peer holds up each check for seconds.
+    tokio::select! {
+        biased;
+        () = ends => false,
+        () = serves => true,
     }
-    true
 }
 
 /// Whether a member with a newer spec no longer lists this node.

@@ -66,6 +66,12 @@ fn voters_resume_without_most_members() {
     }
 }
 
+/// In this run, the groups get their leaders while a hello to a dead member is pending.
+#[test]
+fn dead_member_does_not_delay_serving() {
+    assert_eq!(run(4269, None).violations, []);
+}
+
 #[test]
 fn same_seed_gives_same_run() {
     let [one, other] = [1, 2].map(|seed| {
