@@ -151,7 +151,11 @@ impl Batcher {
         if round_trip <= LINGER {
             return LINGER;
         }
-        let round_trips = if self.context.group.leader_term().is_some() { 1 } else { 2 };
+        let round_trips = match self.context.group.leader() {
+            _ if self.context.group.leader_term().is_some() => 1,
+            Some((leader, _)) if self.context.forward.is_relayed(leader) => 3,
+            _ => 2,
+        };
         LINGER.max(round_trip * round_trips / (AHEAD_MAX - 1))
     }
 

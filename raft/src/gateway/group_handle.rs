@@ -156,6 +156,10 @@ pub fn watcher_factory(
 }
 
 impl Forward for Forwarder {
+    fn is_relayed(&self, to: NodeId) -> bool {
+        Self::is_relayed(self, to)
+    }
+
     fn forward(
         &self,
         to: NodeId,

@@ -81,6 +81,11 @@ pub type ReadClocks = Arc<dyn Fn() -> Option<MajorityTime> + Send + Sync>;
 
 /// Forwards batches to other nodes.
 pub trait Forward: Send + Sync + 'static {
+    /// Whether batches to this node go through another member.
+    fn is_relayed(&self, _to: NodeId) -> bool {
+        false
+    }
+
     /// Sends a batch to its group's leader. Batches from one sender to one node arrive in order.
     fn forward(
         &self,

@@ -117,6 +117,11 @@ impl Forwarder {
         self.queue(to).is_some_and(|queue| !queue.peer.is_silent()) || self.find_relay(to).is_some()
     }
 
+    /// Whether batches to this member go through another one.
+    pub(crate) fn is_relayed(&self, to: NodeId) -> bool {
+        self.queue(to).is_some_and(|queue| queue.peer.is_silent()) && self.find_relay(to).is_some()
+    }
+
     /// The nearest member that this node reaches, and that reaches `to`.
     fn find_relay(&self, to: NodeId) -> Option<NodeId> {
         let spec = self.membership.spec();

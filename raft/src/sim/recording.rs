@@ -157,6 +157,10 @@ impl LossyForward {
 }
 
 impl Forward for LossyForward {
+    fn is_relayed(&self, to: NodeId) -> bool {
+        self.inner.is_relayed(to)
+    }
+
     fn forward(
         &self,
         to: NodeId,
