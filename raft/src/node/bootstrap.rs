@@ -286,7 +286,7 @@ fn choose_action(
 }
 
 /// Bootstraps a cluster once all peers accept. `None` if it turns out that another node must
-/// bootstrap.
+/// bootstrap, or if a peer has stopped meanwhile.
 async fn bootstrap_cluster(
     node: &Arc<NodeInner>,
     local: &LocalNode,
@@ -301,7 +301,7 @@ async fn bootstrap_cluster(
     let spec = spec
         .ok_or("the nodes that responded do not form a valid cluster; check `cluster.members`")?;
     let spec = spec.with_level(common_level(responses)).unwrap_or(spec);
-    let mut unreachable = String::new();
+    let mut failure = String::new();
     for _ in 0..BOOTSTRAP_ATTEMPTS {
         match bootstrap::request_bootstrap(&node.peers, local, &spec, after).await {
             BootstrapOutcome::Accepted => {
@@ -312,13 +312,22 @@ async fn bootstrap_cluster(
                 return Ok(None);
             }
             BootstrapOutcome::Refused { name, reason } => {
-                return Err(format!("member `{name}` rejected the cluster bootstrap: {reason}"));
+                failure = format!("member `{name}` rejected the cluster bootstrap: {reason}");
+                break;
             }
-            BootstrapOutcome::Unreachable(name) => unreachable = name,
+            BootstrapOutcome::Unreachable(name) => {
+                failure =
+                    format!("member `{name}` became unreachable during the cluster bootstrap");
+            }
         }
         tokio::time::sleep(HELLO_INTERVAL).await;
     }
-    Err(format!("member `{unreachable}` became unreachable during the cluster bootstrap"))
+    let peers = bootstrap::hello_all(&node.peers, local).await;
+    if spec.members().iter().all(|member| peers.values().any(|peer| peer.id == member.id)) {
+        return Err(failure);
+    }
+    // The new id tells the peers that have accepted to start over too.
+    node.renew_id().await.map(|()| None)
 }
 
 fn new_spec(

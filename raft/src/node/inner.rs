@@ -236,6 +236,16 @@ impl NodeInner {
         running.compact().await;
     }
 
+    /// Becomes a new incarnation, unless this one has groups.
+    pub(super) async fn renew_id(&self) -> Result<(), String> {
+        let _guard = self.membership_lock.lock().await;
+        let mut state = self.state.lock();
+        if state.running.is_none() {
+            state.id = new_id(&self.random).map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    }
+
     /// Abandons a membership that never took effect. This is as safe as a process exit, because the
     /// id is never reused. Its group 0 becomes the node's inherited state.
     pub(super) async fn abandon(&self, running: &RunningGroups) -> Result<(), String> {

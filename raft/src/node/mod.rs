@@ -13,6 +13,8 @@ mod auto_join_tests;
 mod backup;
 mod bootstrap;
 #[cfg(test)]
+mod bootstrap_tests;
+#[cfg(test)]
 mod change_tests;
 mod claimants;
 mod clocks;

@@ -162,23 +162,3 @@ fn candidate_grants_no_pre_vote() {
         assert_eq!(run_on(&nodes.node("b"), grants).await, [true, false]);
     });
 }
-
-#[test]
-fn bootstrap_survives_its_first_member_at_every_step() {
-    for delay in (0..240).step_by(10) {
-        simulate(67, options, |nodes| async move {
-            nodes.set_round_trip(MS * 20);
-            let has_groups = |it| nodes.phase(it).is_some() && nodes.node(it).group(0).is_some();
-            wait_until("a bootstrap", || NAMES.into_iter().all(has_groups)).await;
-            advance(MS * delay).await;
-            println!("the first member crashes after {delay} ms");
-            nodes.crash("a");
-            advance(MS * 100).await;
-            if others("a").iter().any(|name| !nodes.group(name, 0).is_empty()) {
-                nodes.wait_members(&others("a")).await;
-            }
-            nodes.bounce("a");
-            nodes.wait_members(&NAMES).await;
-        });
-    }
-}
