@@ -1,12 +1,17 @@
 //! Links, spare followers and the common leader, on a simulated network.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use openraft::raft::VoteRequest;
+use tollgate_core::command::{Call, Command};
+use tollgate_core::key::Key;
 
 use super::NodeOptions;
 use super::cluster_tests::{last_applied, others, write};
-use super::fixture::{NAMES, Nodes, advance, options, run_on, simulate, wait_until};
+use super::fixture::{NAMES, Nodes, SimClock, advance, options, run_on, simulate, wait_until};
+use crate::gateway::{DenialCache, Gateway, GatewayOptions};
 use crate::types::{RaftVote, log_id};
 
 const MS: Duration = Duration::from_millis(1);
@@ -160,5 +165,37 @@ fn candidate_grants_no_pre_vote() {
             [before, group.handle_pre_vote(&request).vote_granted]
         };
         assert_eq!(run_on(&nodes.node("b"), grants).await, [true, false]);
+    });
+}
+
+#[test]
+fn relayed_batches_are_evenly_spaced() {
+    let options = |name: &str| NodeOptions { preferred_leaders: vec!["a".into()], ..options(name) };
+    simulate(69, options, |nodes| async move {
+        nodes.wait_members(&NAMES).await;
+        let [_, _, gateway] = NAMES.map(|name| {
+            let (node, denials) = (nodes.node(name), Arc::new(DenialCache::new(2, 100)));
+            let (clock, options) = (Arc::new(SimClock), GatewayOptions::default());
+            let (gateway, tasks) = Gateway::from_cluster(&node, clock, denials, options).unwrap();
+            node.inner.tasks.spawn_on(tasks.run(), &node.inner.runtime);
+            gateway
+        });
+        nodes.set_round_trip(MS * 210);
+        advance(MS * 5_000).await;
+        turmoil::partition("a", "c");
+        let (forwarder, leader) = (nodes.node("c").forwarder().unwrap(), nodes.node("a").id());
+        wait_until("a relay", || forwarder.is_relayed(leader)).await;
+        let calls = (0..100).map(|number| {
+            let gateway = Arc::clone(&gateway);
+            async move {
+                advance(MS * 10 * number).await;
+                let started = turmoil::sim_elapsed().unwrap();
+                let call = Call::new(Command::Reset { keys: vec![Key::from_halves(1, 1)] });
+                gateway.execute_boxed(call, None).await.unwrap();
+                turmoil::sim_elapsed().unwrap() - started
+            }
+        });
+        let longest = run_on(&nodes.node("c"), join_all(calls)).await.into_iter().max().unwrap();
+        assert!((MS * 630..MS * 740).contains(&longest), "{longest:?}");
     });
 }

@@ -236,6 +236,7 @@ impl Harness {
             clock: Arc::clone(&self.hosts[host].clock),
             true_time: self.true_time.clone(),
             round_trip: self.network.round_trip(),
+            deadline_min: Duration::ZERO,
             pause_factor: self.shape.map_or(1, |shape| shape.hosts as u64 / 2),
             history: Arc::clone(&self.history),
             limits: Arc::clone(&self.limits),

@@ -90,12 +90,16 @@ impl Caller {
 
     /// Retries each key until it gets a response, within `timeout` of true time.
     pub(super) async fn check_progress(&self, timeout: Duration, rng: &mut SimRng) {
+        // A relayed call waits for its batch and then takes three round trips. A shorter deadline
+        // would count a working member as unavailable.
+        let deadline_min = Duration::from_millis(100) + self.round_trip * 4;
+        let prober = &Self { deadline_min, ..self.clone() };
         let started = self.true_time.now();
         let mut pending: Vec<_> = self.limits.iter().copied().collect();
         while !pending.is_empty() {
             let calls = pending.iter().map(|bucket| {
                 let mut rng = rng.fork();
-                async move { (*bucket, self.is_over(bucket, Charge::Hits(0), &mut rng).await) }
+                async move { (*bucket, prober.is_over(bucket, Charge::Hits(0), &mut rng).await) }
             });
             let result: Vec<_> = calls.collect();
             let result = futures_util::future::join_all(result).await;

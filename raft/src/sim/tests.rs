@@ -72,12 +72,6 @@ fn dead_member_does_not_delay_serving() {
     assert_eq!(run(4269, None).violations, []);
 }
 
-/// In this run, a distant member reaches the leader only through another member.
-#[test]
-fn relayed_calls_meet_their_deadlines() {
-    assert_eq!(run(4805, None).violations, []);
-}
-
 #[test]
 fn same_seed_gives_same_run() {
     let [one, other] = [1, 2].map(|seed| {

@@ -51,6 +51,8 @@ pub(super) struct Caller {
     pub(super) true_time: TrueTime,
     /// The longest round trip of the run.
     pub(super) round_trip: Duration,
+    /// The least time that a call is given.
+    pub(super) deadline_min: Duration,
     /// Lengthens the pauses, so that many nodes together send as much as a few.
     pub(super) pause_factor: u64,
     pub(super) history: SharedHistory,
@@ -101,7 +103,7 @@ impl Caller {
         };
         let call = self.history.lock().ops[op].call.clone();
         let deadline = Duration::from_millis(rng.between(100, 1_500)) + self.round_trip * 3;
-        let deadline = Some(self.clock.monotonic().plus(deadline));
+        let deadline = Some(self.clock.monotonic().plus(deadline.max(self.deadline_min)));
         let result = self.gateway.execute(call.clone(), deadline).await;
         let mut history = self.history.lock();
         history.event(format!("{op} is told {}", format_result(&result)));
