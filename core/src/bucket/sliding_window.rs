@@ -153,8 +153,8 @@ impl SlidingWindow {
     /// number of runs, so after [`EXACT_LIMIT_MAX`] runs they count by sub-window.
     pub(super) fn overdraw(&mut self, quota: &Quota, hits: u64, now: Now) {
         let hits = hits.min(NUMBER_MAX.saturating_sub(self.hits));
-        let has_room = quota.undoes_debt && (self.runs.len() as u64) < EXACT_LIMIT_MAX;
-        let at = if has_room { counted_at(quota, now) } else { sub_window_end(self.length, now) };
+        let is_exact = quota.has_exact_debt && (self.runs.len() as u64) < EXACT_LIMIT_MAX;
+        let at = if is_exact { counted_at(quota, now) } else { sub_window_end(self.length, now) };
         self.add(hits, at);
     }
 

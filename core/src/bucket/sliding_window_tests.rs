@@ -163,7 +163,7 @@ fn undo_finds_debt_and_the_hits_after_it() {
         let mut window = SlidingWindow::new(quota.window);
         assert!(hit(&mut window, &quota, 1));
         let before = window.clone();
-        window.overdraw(&Quota { undoes_debt: false, ..quota }, 5, second(2));
+        window.overdraw(&Quota { has_exact_debt: false, ..quota }, 5, second(2));
         undo(&mut window, &quota, 4, second(2), second(3));
         assert!(hit(&mut window, &Quota { limit: 3, ..quota }, 4));
         undo(&mut window, &quota, 1, second(4), second(5));

@@ -113,9 +113,11 @@ pub struct Quota {
     /// Whether the rules of feature level 16 apply: a durable counter keeps its grants and its
     /// [lines](crate::bucket::Line), and an admission can be settled after its expiry.
     pub keeps_books: bool,
-    /// Whether a small sliding window records debt at its own time, and finds it when the charge is
-    /// undone. Other algorithms always find it.
+    /// Whether undoing a charge also finds the hits that a small sliding window has recorded as
+    /// debt. Other algorithms always find them.
     pub undoes_debt: bool,
+    /// Whether a small sliding window records debt at its own time instead of by sub-window.
+    pub has_exact_debt: bool,
     /// The setting that supplied the numbers.
     pub source: QuotaSource,
 }
@@ -144,6 +146,7 @@ impl Quota {
             keeps_old_days: false,
             keeps_books: false,
             undoes_debt: true,
+            has_exact_debt: true,
             source: QuotaSource::LIMIT,
         }
     }

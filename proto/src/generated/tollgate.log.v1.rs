@@ -230,10 +230,14 @@ pub struct Quota {
     /// expiry. Requires feature level 16.
     #[prost(bool, tag = "16")]
     pub keeps_books: bool,
-    /// If true, a small sliding window records debt at its own time, and an undo finds it. Other
+    /// If true, undoing a charge also finds the hits that a sliding window has recorded as debt. Other
     /// algorithms ignore it. Requires feature level 18.
     #[prost(bool, tag = "17")]
     pub undoes_debt: bool,
+    /// If true, a small sliding window records debt at its own time. Other algorithms ignore it.
+    /// Requires feature level 19.
+    #[prost(bool, tag = "18")]
+    pub has_exact_debt: bool,
 }
 /// The part of a quota that calendar windows, credits and metering add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

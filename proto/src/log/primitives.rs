@@ -106,8 +106,9 @@ impl From<&Quota> for wire::Quota {
             overdraws: quota.overdraws(),
             source: quota.source.0,
             keeps_books: quota.keeps_books,
-            // Other algorithms ignore the flag, so their entries omit its three bytes.
+            // Other algorithms ignore these two flags, so their entries omit them.
             undoes_debt: quota.undoes_debt && quota.algorithm == Algorithm::SlidingWindow,
+            has_exact_debt: quota.has_exact_debt && quota.algorithm == Algorithm::SlidingWindow,
             long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
     }
@@ -149,6 +150,7 @@ impl TryFrom<wire::Quota> for Quota {
             source: QuotaSource(quota.source),
             keeps_books: quota.keeps_books,
             undoes_debt: quota.undoes_debt || algorithm != Algorithm::SlidingWindow,
+            has_exact_debt: quota.has_exact_debt || algorithm != Algorithm::SlidingWindow,
             ..Self::per_window(limit, read_window(quota.window)?)
         };
         quota.long_term.map_or(Ok(read), |more| read_long_term(read, more))

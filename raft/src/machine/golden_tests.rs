@@ -29,10 +29,10 @@ use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
     ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
-    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES,
-    LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS, LEVEL_OF_REPLICAS,
-    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT, LEVEL_OF_WEIGHTS, Layout,
-    META_GROUP, MetaState, Precondition, RecordWrite,
+    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_EXACT_DEBT,
+    LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS,
+    LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT,
+    LEVEL_OF_WEIGHTS, Layout, META_GROUP, MetaState, Precondition, RecordWrite,
 };
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
@@ -56,6 +56,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
             penalty_max,
             tracks_last_request: false,
             undoes_debt: algorithm != Algorithm::SlidingWindow,
+            has_exact_debt: algorithm != Algorithm::SlidingWindow,
             source: QuotaSource::UNKNOWN,
             ..Quota::per_window(10, window)
         },
@@ -132,6 +133,7 @@ fn batches(level: u32) -> Vec<Batch> {
     if level >= LEVEL_OF_UNDONE_DEBT {
         calls.extend(undone_debts(time_of(calls.len())).map(Call::new));
     }
+    calls.extend((level >= LEVEL_OF_EXACT_DEBT).then(exact_debt));
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
@@ -173,6 +175,12 @@ fn undone_debts(charged_at: Now) -> [Command; 2] {
         Command::Charge { charges: charges.clone(), atomicity: Atomicity::Independent },
         Command::Undo { charges, before: vec![0; 2], charged_at },
     ]
+}
+
+fn exact_debt() -> Call {
+    let mut op = charging(706, Charge::Hits(99));
+    op.quota = Quota { has_exact_debt: true, ..op.quota.with_overdraft() };
+    Call::new(Command::Charge { charges: vec![op], atomicity: Atomicity::Independent })
 }
 
 /// Charges beyond their quotas: a token bucket that queues, and each algorithm unlimited.

@@ -26,7 +26,8 @@
 /// | 16 | bought credits apart; itemized totals; late costs |
 /// | 17 | bills that a proxy can void; receipts that last for days |
 /// | 18 | undoing the debt of a small sliding window |
-pub const LEVEL_MAX: u32 = 18;
+/// | 19 | exact times for that debt |
+pub const LEVEL_MAX: u32 = 19;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -93,3 +94,6 @@ pub const LEVEL_OF_BILLS: u32 = 17;
 
 /// The first level at which a small sliding window gives back hits that it has recorded as debt.
 pub const LEVEL_OF_UNDONE_DEBT: u32 = 18;
+
+/// The first level at which a small sliding window records debt at its own time.
+pub const LEVEL_OF_EXACT_DEBT: u32 = 19;

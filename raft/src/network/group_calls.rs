@@ -41,7 +41,7 @@ pub(super) async fn handle_beat(
         }
         RequestKind::Vote(request) => {
             let request = convert::read_vote_request(from, request)?;
-            // Such a candidate asks only the initial members, which all know that entry.
+            // A candidate with only the first entry asks only the initial members, which know it.
             if request.last_log_id == Some(log_id(0, 0))
                 && let Some(members) = node.missing_members(group)
             {
