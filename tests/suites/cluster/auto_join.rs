@@ -95,11 +95,12 @@ async fn member_without_room_waits_unready() -> anyhow::Result<()> {
         fs::write(cluster.config_file(name), text.replace("  auto_join:", &listen))?;
         cluster.launch(name)
     };
-    let mut members = [launch("127.0.0.2")?, launch("127.0.0.3")?];
+    // The port is held only on 127.0.0.1, and other tests connect from 127.0.0.2 and .3.
+    let mut members = [launch("127.0.9.2")?, launch("127.0.9.3")?];
     for member in &mut members {
         startup::ready(member).await?;
     }
-    let mut sixth = launch("127.0.0.4")?;
+    let mut sixth = launch("127.0.9.4")?;
     wait_logged(&sixth, "cluster_refused", "no room").await?;
     let alive = startup::events(&sixth, "alive");
     let admin = alive[0]["address"].as_str().unwrap_or_default().parse()?;
