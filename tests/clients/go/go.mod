@@ -1,0 +1,7 @@
+module example.com/scenarios
+
+go 1.22
+
+require example.com/tollgate v0.0.0
+
+replace example.com/tollgate => ../../../client/go
