@@ -76,7 +76,7 @@ impl Check {
                 Some(last) => last.entries.push(v1::Entry { key, value }),
                 None => all.descriptors.push(Descriptor::new([(key, value)]).0),
             },
-            None => {}
+            Some(Kind::Limits(_)) | None => {}
         }
         self
     }

@@ -8,8 +8,9 @@ use std::path::Path;
 /// Set by `cargo xtask codegen`: the committed code is replaced instead of compared.
 const WRITE: &str = "TOLLGATE_WRITE_GENERATED";
 
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "tollgate/v1/decisions.proto",
+    "tollgate/v1/authorization.proto",
     "tollgate/v1/admin.proto",
     "tollgate/v1/leases.proto",
     "tollgate/peer/v1/peer.proto",
@@ -43,7 +44,7 @@ const FIELDS: &str = "tests/fields-between-nodes.txt";
 #[test]
 fn internode_fields_never_change() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let set = protox::compile(&FILES[2..], [root]).unwrap();
+    let set = protox::compile(&FILES[3..], [root]).unwrap();
     let mut fields = Vec::new();
     for file in &set.file {
         for message in &file.message_type {

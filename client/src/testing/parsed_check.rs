@@ -115,7 +115,7 @@ fn find_limit(
             Some((named_limit(&limit.name, quota), quota))
         }
         (Kind::Inline(_), Some(Override::Inline(quota))) => Some(unnamed("inline", quota)),
-        (Kind::Inline(_), _) => None,
+        (Kind::Inline(_) | Kind::Limits(_), _) => None,
         (Kind::Descriptors(_), _) => {
             let keys = descriptor.entries.iter().map(|entry| entry.key.to_owned());
             let keys: Vec<String> = keys.collect();

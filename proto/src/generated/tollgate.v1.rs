@@ -2,7 +2,7 @@
 /// Selects the limits that a call applies to. Set exactly one field.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Subject {
-    #[prost(oneof = "subject::Kind", tags = "1, 2, 3")]
+    #[prost(oneof = "subject::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<subject::Kind>,
 }
 /// Nested message and enum types in `Subject`.
@@ -19,7 +19,27 @@ pub mod subject {
         /// A limit defined in the request. Requires the permission `inline_limits`.
         #[prost(message, tag = "3")]
         Inline(super::InlineLimit),
+        /// Several named limits, of which a denial charges none.
+        #[prost(message, tag = "4")]
+        Limits(super::NamedLimits),
     }
+}
+/// Several named limits. The response has one status for each, in this order.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NamedLimits {
+    /// At least one is required.
+    #[prost(message, repeated, tag = "1")]
+    pub limits: ::prost::alloc::vec::Vec<LimitUse>,
+}
+/// One of several named limits.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LimitUse {
+    #[prost(message, optional, tag = "1")]
+    pub limit: ::core::option::Option<NamedLimit>,
+    /// The hits to charge for this limit. Default: the request's `hits`. In a reservation they are a
+    /// fixed cost, which every commit spends.
+    #[prost(uint64, optional, tag = "2")]
+    pub hits: ::core::option::Option<u64>,
 }
 /// A named limit from tollgate.yaml.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1381,6 +1401,823 @@ pub mod decisions_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "tollgate.v1.Decisions";
     impl<T> tonic::server::NamedService for DecisionsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AuthorizeRequest {
+    /// The route's ID. If it is empty, `method`, `host` and `path` are required and select the route.
+    /// Otherwise they are required only if the route's rules read them.
+    #[prost(string, tag = "1")]
+    pub route: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub method: ::prost::alloc::string::String,
+    /// `http` or `https`.
+    #[prost(string, tag = "3")]
+    pub scheme: ::prost::alloc::string::String,
+    /// The request's authority, maybe with a port.
+    #[prost(string, tag = "4")]
+    pub host: ::prost::alloc::string::String,
+    /// The path and the query as the client sent them, not decoded.
+    #[prost(string, tag = "5")]
+    pub path: ::prost::alloc::string::String,
+    /// The request's headers, with its credentials.
+    #[prost(message, repeated, tag = "6")]
+    pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// The client's IP address.
+    #[prost(string, tag = "7")]
+    pub ip: ::prost::alloc::string::String,
+    /// Values that only the caller knows. `body:/POINTER` is a member of the body for a limit's `by`,
+    /// and is empty if the body lacks it. Expressions read `context:NAME` as `context\['NAME'\]`.
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub values: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The client's certificate as PEM, which the caller has verified.
+    #[prost(string, tag = "9")]
+    pub certificate: ::prost::alloc::string::String,
+    /// Whether the caller renews and settles the response's `hold`. Concurrency limits and costs from
+    /// the response need that.
+    #[prost(bool, tag = "10")]
+    pub can_hold: bool,
+    /// Whether the caller waits for the response's `delay`, so that limits with `wait` can queue.
+    #[prost(bool, tag = "11")]
+    pub can_wait: bool,
+    /// Whether the response has `Identity.claims_json`.
+    #[prost(bool, tag = "12")]
+    pub include_claims: bool,
+    /// Makes retries count once, and lets the caller abandon the call.
+    #[prost(message, optional, tag = "13")]
+    pub attempt: ::core::option::Option<Attempt>,
+}
+/// One header line.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Header {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub value: ::prost::alloc::vec::Vec<u8>,
+}
+/// Identifies a call. Its attempts count once if they also have the same token and the same request.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Attempt {
+    /// 16 to 64 random characters, which each process chooses once and keeps secret.
+    #[prost(string, tag = "1")]
+    pub session: ::prost::alloc::string::String,
+    /// Counts the session's calls.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    /// The lowest sequence that the caller still waits for or has yet to abandon. Tollgate forgets the
+    /// calls below it.
+    #[prost(uint64, tag = "3")]
+    pub oldest: u64,
+    /// Whether an earlier attempt may have reached Tollgate.
+    #[prost(bool, tag = "4")]
+    pub is_retry: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AuthorizeResponse {
+    #[prost(enumeration = "AuthorizeVerdict", tag = "1")]
+    pub verdict: i32,
+    /// Why the request is not allowed: a code of docs/reference/errors.md. For logs, not for clients.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// The ID of the route, if one was found.
+    #[prost(string, tag = "3")]
+    pub route: ::prost::alloc::string::String,
+    /// Always set if the request is allowed.
+    #[prost(message, optional, tag = "4")]
+    pub identity: ::core::option::Option<Identity>,
+    /// The limits that counted the request.
+    #[prost(message, repeated, tag = "5")]
+    pub statuses: ::prost::alloc::vec::Vec<LimitStatus>,
+    /// The response to send. If the request is allowed, add only its headers to your own response.
+    #[prost(message, optional, tag = "6")]
+    pub response: ::core::option::Option<HttpResponse>,
+    /// The decision's ID in Tollgate's log.
+    #[prost(string, tag = "7")]
+    pub decision_id: ::prost::alloc::string::String,
+    /// Set if the caller must report the end of an allowed request.
+    #[prost(message, optional, tag = "8")]
+    pub hold: ::core::option::Option<RequestHold>,
+    /// How long an allowed request must wait before it runs.
+    #[prost(message, optional, tag = "9")]
+    pub delay: ::core::option::Option<::prost_types::Duration>,
+    /// Whether another attempt may get a decision, if the verdict is UNAVAILABLE.
+    #[prost(bool, tag = "10")]
+    pub retryable: bool,
+    /// Whether the call may have been charged although the request is not allowed. Abandon it, unless
+    /// a later attempt is allowed.
+    #[prost(bool, tag = "11")]
+    pub in_doubt: bool,
+}
+/// The verified sender of a request. A field that the credential lacks is empty.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Identity {
+    #[prost(string, tag = "1")]
+    pub provider: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub email: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub client: ::prost::alloc::string::String,
+    /// The ID of the API key, which is no secret.
+    #[prost(string, tag = "5")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub tier: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "7")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the request has no credential, on a route that allows that.
+    #[prost(bool, tag = "9")]
+    pub anonymous: bool,
+    /// The token's claims as a JSON object, if the request has `include_claims`.
+    #[prost(string, tag = "10")]
+    pub claims_json: ::prost::alloc::string::String,
+}
+/// A response for the client. A gRPC client's denial has the status 200 and `grpc-status`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HttpResponse {
+    #[prost(uint32, tag = "1")]
+    pub status: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// A denial's body, or the JSON of a route with `show_quotas`.
+    #[prost(string, tag = "3")]
+    pub body: ::prost::alloc::string::String,
+}
+/// The slots and estimates of a running request. They last for 25 seconds unless they are renewed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestHold {
+    /// For Renew.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// For Settle.
+    #[prost(string, tag = "2")]
+    pub ticket: ::prost::alloc::string::String,
+    /// The names in `SettleRequest.values` that the route's costs read.
+    #[prost(string, repeated, tag = "3")]
+    pub reads: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewHoldsRequest {
+    /// The IDs of at most 64 holds.
+    #[prost(string, repeated, tag = "1")]
+    pub holds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewHoldsResponse {
+    /// The holds that have ended or expired. Settle their requests all the same.
+    #[prost(string, repeated, tag = "1")]
+    pub lost: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SettleRequest {
+    #[prost(string, tag = "1")]
+    pub ticket: ::prost::alloc::string::String,
+    #[prost(enumeration = "RequestEnd", tag = "2")]
+    pub end: i32,
+    /// The response's status, if it has one. Default: 200 for COMPLETE, and 500 for FAILED.
+    #[prost(uint32, tag = "3")]
+    pub status: u32,
+    /// The request's whole usage. It replaces whatever the limits' `usage` names.
+    #[prost(message, optional, tag = "4")]
+    pub usage: ::core::option::Option<Usage>,
+    /// Parts of the response, as `header:NAME`, `trailer:NAME` or `body:/POINTER`.
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub values: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// Tokens, or other units. `usage.total` is the sum of `input` and `output`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Usage {
+    #[prost(uint64, tag = "1")]
+    pub input: u64,
+    #[prost(uint64, tag = "2")]
+    pub output: u64,
+    /// Parts of `input`.
+    #[prost(uint64, tag = "3")]
+    pub cache_read: u64,
+    #[prost(uint64, tag = "4")]
+    pub cache_write: u64,
+    /// A part of `output`.
+    #[prost(uint64, tag = "5")]
+    pub reasoning: u64,
+    #[prost(string, tag = "6")]
+    pub model: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettleResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbandonRequest {
+    #[prost(string, tag = "1")]
+    pub session: ::prost::alloc::string::String,
+    /// The sequences of at most 64 calls.
+    #[prost(uint64, repeated, tag = "2")]
+    pub sequences: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbandonResponse {}
+/// Whether a request may run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AuthorizeVerdict {
+    /// Never sent. Treat this value as unavailable.
+    Unspecified = 0,
+    Allowed = 1,
+    Denied = 2,
+    /// Tollgate cannot decide, so the request must not run.
+    Unavailable = 3,
+}
+impl AuthorizeVerdict {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "AUTHORIZE_VERDICT_UNSPECIFIED",
+            Self::Allowed => "AUTHORIZE_VERDICT_ALLOWED",
+            Self::Denied => "AUTHORIZE_VERDICT_DENIED",
+            Self::Unavailable => "AUTHORIZE_VERDICT_UNAVAILABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "AUTHORIZE_VERDICT_UNSPECIFIED" => Some(Self::Unspecified),
+            "AUTHORIZE_VERDICT_ALLOWED" => Some(Self::Allowed),
+            "AUTHORIZE_VERDICT_DENIED" => Some(Self::Denied),
+            "AUTHORIZE_VERDICT_UNAVAILABLE" => Some(Self::Unavailable),
+            _ => None,
+        }
+    }
+}
+/// How a request ended. docs/costs.md has the charge for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RequestEnd {
+    /// The same as COMPLETE.
+    Unspecified = 0,
+    /// The whole response was produced, with any status.
+    Complete = 1,
+    /// The handler failed. With a status below 400, it had begun its response.
+    Failed = 2,
+    /// The client left.
+    Cancelled = 3,
+    /// The handler never ran.
+    NotStarted = 4,
+}
+impl RequestEnd {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REQUEST_END_UNSPECIFIED",
+            Self::Complete => "REQUEST_END_COMPLETE",
+            Self::Failed => "REQUEST_END_FAILED",
+            Self::Cancelled => "REQUEST_END_CANCELLED",
+            Self::NotStarted => "REQUEST_END_NOT_STARTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REQUEST_END_UNSPECIFIED" => Some(Self::Unspecified),
+            "REQUEST_END_COMPLETE" => Some(Self::Complete),
+            "REQUEST_END_FAILED" => Some(Self::Failed),
+            "REQUEST_END_CANCELLED" => Some(Self::Cancelled),
+            "REQUEST_END_NOT_STARTED" => Some(Self::NotStarted),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod authorization_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Decides on requests, and takes the reports of their ends.
+    #[derive(Debug, Clone)]
+    pub struct AuthorizationClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> AuthorizationClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AuthorizationClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            AuthorizationClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Verifies a request's credentials, applies its route's policies, and charges its limits.
+        pub async fn authorize(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AuthorizeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AuthorizeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Authorization/Authorize",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Authorization", "Authorize"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes holds last for 25 seconds from now. Call it every 5 seconds while their requests run.
+        pub async fn renew(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RenewHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RenewHoldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Authorization/Renew",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Authorization", "Renew"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Frees a request's slots, and charges its costs. Safe to retry; the first report counts.
+        pub async fn settle(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SettleRequest>,
+        ) -> std::result::Result<tonic::Response<super::SettleResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Authorization/Settle",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Authorization", "Settle"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Undoes calls of Authorize whose requests did not run: frees their holds, refunds their billed
+        /// hits, and refuses attempts that are still on their way. Safe to retry.
+        pub async fn abandon(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AbandonRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AbandonResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Authorization/Abandon",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Authorization", "Abandon"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod authorization_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with AuthorizationServer.
+    #[async_trait]
+    pub trait Authorization: std::marker::Send + std::marker::Sync + 'static {
+        /// Verifies a request's credentials, applies its route's policies, and charges its limits.
+        async fn authorize(
+            &self,
+            request: tonic::Request<super::AuthorizeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AuthorizeResponse>,
+            tonic::Status,
+        >;
+        /// Makes holds last for 25 seconds from now. Call it every 5 seconds while their requests run.
+        async fn renew(
+            &self,
+            request: tonic::Request<super::RenewHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RenewHoldsResponse>,
+            tonic::Status,
+        >;
+        /// Frees a request's slots, and charges its costs. Safe to retry; the first report counts.
+        async fn settle(
+            &self,
+            request: tonic::Request<super::SettleRequest>,
+        ) -> std::result::Result<tonic::Response<super::SettleResponse>, tonic::Status>;
+        /// Undoes calls of Authorize whose requests did not run: frees their holds, refunds their billed
+        /// hits, and refuses attempts that are still on their way. Safe to retry.
+        async fn abandon(
+            &self,
+            request: tonic::Request<super::AbandonRequest>,
+        ) -> std::result::Result<tonic::Response<super::AbandonResponse>, tonic::Status>;
+    }
+    /// Decides on requests, and takes the reports of their ends.
+    #[derive(Debug)]
+    pub struct AuthorizationServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> AuthorizationServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for AuthorizationServer<T>
+    where
+        T: Authorization,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/tollgate.v1.Authorization/Authorize" => {
+                    #[allow(non_camel_case_types)]
+                    struct AuthorizeSvc<T: Authorization>(pub Arc<T>);
+                    impl<
+                        T: Authorization,
+                    > tonic::server::UnaryService<super::AuthorizeRequest>
+                    for AuthorizeSvc<T> {
+                        type Response = super::AuthorizeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AuthorizeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Authorization>::authorize(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AuthorizeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.v1.Authorization/Renew" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenewSvc<T: Authorization>(pub Arc<T>);
+                    impl<
+                        T: Authorization,
+                    > tonic::server::UnaryService<super::RenewHoldsRequest>
+                    for RenewSvc<T> {
+                        type Response = super::RenewHoldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RenewHoldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Authorization>::renew(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenewSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.v1.Authorization/Settle" => {
+                    #[allow(non_camel_case_types)]
+                    struct SettleSvc<T: Authorization>(pub Arc<T>);
+                    impl<
+                        T: Authorization,
+                    > tonic::server::UnaryService<super::SettleRequest>
+                    for SettleSvc<T> {
+                        type Response = super::SettleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SettleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Authorization>::settle(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SettleSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.v1.Authorization/Abandon" => {
+                    #[allow(non_camel_case_types)]
+                    struct AbandonSvc<T: Authorization>(pub Arc<T>);
+                    impl<
+                        T: Authorization,
+                    > tonic::server::UnaryService<super::AbandonRequest>
+                    for AbandonSvc<T> {
+                        type Response = super::AbandonResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AbandonRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Authorization>::abandon(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AbandonSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for AuthorizationServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "tollgate.v1.Authorization";
+    impl<T> tonic::server::NamedService for AuthorizationServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -40,7 +40,7 @@ pub enum FieldErrorKind {
     #[error("a value is required")]
     Missing,
     /// Not exactly one alternative is set.
-    #[error("exactly one of `limit`, `descriptors` or `inline` must be set")]
+    #[error("exactly one of `limit`, `limits`, `descriptors` or `inline` must be set")]
     NotExactlyOne,
     /// A count exceeds its bound.
     #[error("too many items: must be at most {max}, found {found}")]
@@ -96,6 +96,12 @@ pub enum FieldErrorKind {
     /// The configuration has no tier of this name.
     #[error("unknown tier; define it under `tiers`, where `NAME: {{}}` keeps the default quotas")]
     UnknownTier,
+    /// The limits of one subject name different tiers.
+    #[error("all limits of a call must name the same tier, or none")]
+    MixedTiers,
+    /// A text or number of the wrong form, with the right one.
+    #[error("invalid value: expected {0}")]
+    Expected(&'static str),
     /// A named limit counts by a key that the request has no value for.
     #[error("missing value for `{0}`, which is in the limit's `by` list")]
     KeyMissing(String),
@@ -130,7 +136,11 @@ impl FieldErrorKind {
         Self::KeyUnknown(sanitize(key))
     }
 
-    pub(super) fn check_count(max: usize, found: usize) -> Result<(), Self> {
+    /// Checks the number of a field's items.
+    ///
+    /// # Errors
+    /// [`Self::TooMany`].
+    pub fn check_count(max: usize, found: usize) -> Result<(), Self> {
         if found > max { Err(Self::TooMany { found, max }) } else { Ok(()) }
     }
 

@@ -13,7 +13,9 @@ use tollgate_core::plan::Plan;
 use tollgate_core::reservation::{HOLD_DEFAULT, HOLD_TERM};
 
 use super::subject::Kind;
-use super::{Algorithm, CheckBatchRequest, Descriptors, InlineLimit, NamedLimit, Subject};
+use super::{
+    Algorithm, CheckBatchRequest, Descriptors, InlineLimit, LimitUse, NamedLimit, Subject,
+};
 use super::{FieldError, FieldErrorKind, RequestError, duration};
 use crate::RequestBounds;
 use crate::large::join;
@@ -72,7 +74,8 @@ impl<'a> ParsedSubject<'a> {
         };
         match &subject.kind {
             None => Err(FieldErrorKind::Missing.at("subject.kind").into()),
-            Some(Kind::Limit(limit)) => empty.with_named_limit(limit, bounds, set),
+            Some(Kind::Limit(limit)) => empty.with_named_limit(limit, None, bounds, set),
+            Some(Kind::Limits(all)) => empty.with_named_limits(&all.limits, bounds, set),
             Some(Kind::Descriptors(all)) => Ok(empty.with_descriptors(all, bounds)?),
             Some(Kind::Inline(limit)) => Ok(empty.with_inline_limit(limit, bounds)?),
         }
@@ -97,9 +100,38 @@ impl<'a> ParsedSubject<'a> {
         Request { domain: self.domain, descriptors, hits_addend: self.hits }
     }
 
+    fn with_named_limits(
+        mut self,
+        all: &'a [LimitUse],
+        bounds: &RequestBounds,
+        set: &'a LimitSet,
+    ) -> Result<Self, RequestError> {
+        const ALL: &str = "subject.limits";
+        let first = all.first().ok_or_else(|| FieldErrorKind::Missing.at(ALL))?;
+        FieldErrorKind::check_count(bounds.descriptors_max, all.len()).map_err(|it| it.at(ALL))?;
+        for (index, LimitUse { limit, hits }) in all.iter().enumerate() {
+            let add = || {
+                let limit = limit.as_ref().ok_or_else(|| FieldErrorKind::Missing.at(".name"))?;
+                // Metered counters record one tier for the whole call.
+                if first.limit.as_ref().is_some_and(|first| first.tier != limit.tier) {
+                    return Err(FieldErrorKind::MixedTiers.at(".tier").into());
+                }
+                self.with_named_limit(limit, read_hits(*hits, ".hits")?, bounds, set)
+            };
+            self = add().map_err(|mut error| {
+                if let RequestError::Malformed(FieldError { field, .. }) = &mut error {
+                    *field = format!("{ALL}[{index}]{}", field.trim_start_matches("subject.limit"));
+                }
+                error
+            })?;
+        }
+        Ok(self)
+    }
+
     fn with_named_limit(
         mut self,
         limit: &'a NamedLimit,
+        hits: Option<u64>,
         bounds: &RequestBounds,
         set: &'a LimitSet,
     ) -> Result<Self, RequestError> {
@@ -121,7 +153,7 @@ impl<'a> ParsedSubject<'a> {
         if let Some(key) = values.keys().find(|key| !by.contains(&key.as_str())) {
             return Err(FieldErrorKind::key_unknown(key).at(VALUES).into());
         }
-        self.parts.push((self.entries.len(), None));
+        self.parts.push((1 + by.len(), hits));
         Ok(self)
     }
 
@@ -198,6 +230,23 @@ impl<'a> ParsedSubject<'a> {
             self.entries.push(Entry { key, value });
         }
         Ok(())
+    }
+}
+
+impl Subject {
+    /// The subject's named limits, in order.
+    pub fn named_limits(&self) -> impl Iterator<Item = &NamedLimit> {
+        let (one, several) = match &self.kind {
+            Some(Kind::Limit(limit)) => (Some(limit), &[][..]),
+            Some(Kind::Limits(all)) => (None, &*all.limits),
+            _ => (None, &[][..]),
+        };
+        one.into_iter().chain(several.iter().filter_map(|it| it.limit.as_ref()))
+    }
+
+    /// The tier that its named limits select.
+    pub fn tier(&self) -> Option<&str> {
+        self.named_limits().map(|limit| &*limit.tier).find(|tier| !tier.is_empty())
     }
 }
 

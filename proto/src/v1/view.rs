@@ -48,7 +48,7 @@ impl<'a> CheckView<'a> {
             _ => Some(()),
         })?;
         for_each_field(subject?, |number, field| match number {
-            1..=3 => set_once(&mut kind, (number, field.bytes()?)),
+            1..=4 => set_once(&mut kind, (number, field.bytes()?)),
             _ => Some(()),
         })?;
         match kind? {

@@ -182,7 +182,7 @@ impl Leases {
                 let [descriptor] = &*all.descriptors else { return None };
                 (&all.domain, &descriptor.entries).hash(&mut hasher);
             }
-            Kind::Inline(_) => return None,
+            Kind::Inline(_) | Kind::Limits(_) => return None,
         }
         Some(hasher.finish())
     }

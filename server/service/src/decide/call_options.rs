@@ -27,6 +27,8 @@ pub struct CallOptions {
     pub source: Option<CallSource>,
     /// The limits are those of a route, so `ratelimit.quota_mode` does not apply.
     pub is_route: bool,
+    /// The caller has listed named limits, so `ratelimit.quota_mode` does not apply either.
+    pub needs_all: bool,
     /// The caller's credential, for a request with negative hits or overrides.
     pub credential: Option<Box<Credential>>,
     /// The longest delay that the caller accepts instead of a denial.
@@ -64,7 +66,7 @@ impl CallOptions {
     ) -> Plan<'a> {
         let record_use = if self.is_route { RecordUse::BillingDay } else { RecordUse::All };
         let mut plan = decider.plan(active, request, record_use);
-        plan.ignores_quota_mode = self.is_route;
+        plan.ignores_quota_mode = self.is_route || self.needs_all;
         if plan.is_billed {
             self.add_tier(active, &mut plan);
         }

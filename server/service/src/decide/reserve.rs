@@ -69,6 +69,7 @@ impl Decider {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = self.plan(active, request, RecordUse::All);
         options.add_tier(active, &mut plan);
+        plan.ignores_quota_mode = options.needs_all;
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
             // A bill must have the whole cost.

@@ -59,6 +59,7 @@ impl DecisionApi {
 pub(super) fn decision_count(subject: Option<&Subject>) -> usize {
     match subject.and_then(|subject| subject.kind.as_ref()) {
         Some(Kind::Descriptors(descriptors)) => descriptors.descriptors.len().max(1),
+        Some(Kind::Limits(all)) => all.limits.len().max(1),
         _ => 1,
     }
 }

@@ -1,7 +1,7 @@
 //! Gives a subject the values under which routes count the same caller.
 
-use tollgate_proto::v1::Subject;
 use tollgate_proto::v1::subject::Kind;
+use tollgate_proto::v1::{LimitUse, NamedLimit, NamedLimits, Subject};
 
 use super::DecisionApi;
 use crate::snapshot::ActiveConfig;
@@ -21,7 +21,27 @@ impl DecisionApi {
         subject: &Subject,
         blocks: Blocks,
     ) -> Option<Subject> {
-        let Some(Kind::Limit(limit)) = &subject.kind else { return None };
+        let counted = |limit| self.respell(active, limit, blocks);
+        let kind = match subject.kind.as_ref()? {
+            Kind::Limit(limit) => Kind::Limit(counted(limit)?),
+            Kind::Limits(all) => {
+                let limits = all.limits.iter().map(|LimitUse { limit, hits }| LimitUse {
+                    limit: limit.as_ref().and_then(counted).or_else(|| limit.clone()),
+                    hits: *hits,
+                });
+                Kind::Limits(NamedLimits { limits: limits.collect() })
+            }
+            Kind::Descriptors(_) | Kind::Inline(_) => return None,
+        };
+        Some(Subject { kind: Some(kind) })
+    }
+
+    fn respell(
+        &self,
+        active: &ActiveConfig,
+        limit: &NamedLimit,
+        blocks: Blocks,
+    ) -> Option<NamedLimit> {
         let sources = &active.authorization.value_sources;
         let mut counted = None;
         for (key, value) in &limit.values {
@@ -33,7 +53,7 @@ impl DecisionApi {
             let copy = counted.get_or_insert_with(|| limit.clone());
             copy.values.insert(key.clone(), respelled.into_owned());
         }
-        Some(Subject { kind: Some(Kind::Limit(counted?)) })
+        counted
     }
 
     fn is_blocked(&self, active: &ActiveConfig, address: &str) -> bool {

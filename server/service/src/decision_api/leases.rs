@@ -60,7 +60,8 @@ impl LeaseService {
         // A check of the same subject reports what is wrong with it.
         let parse = |subject| ParsedSubject::parse(subject, None, bounds, &active.limits).ok();
         // A tier's checks stay exact, because each needs its caller's permission.
-        let subjects = leases.iter().map(|lease| lease.subject.as_ref().filter(|it| !has_tier(it)));
+        let subjects =
+            leases.iter().map(|lease| lease.subject.as_ref().filter(|it| it.tier().is_none()));
         let counted: Vec<_> =
             subjects.clone().map(|it| self.api.as_counted(&active, it?, Blocks::Apply)).collect();
         let subjects =
@@ -98,10 +99,6 @@ fn is_leasable(request: &CoreRequest<'_>, plan: &Plan<'_>, modes: Modes) -> bool
     };
     let is_plain = operation.limit.is_some_and(|limit| !limit.shadow && !limit.quota_mode);
     is_plain && descriptor.charge.is_none() && modes == Modes::default()
-}
-
-fn has_tier(subject: &v1::Subject) -> bool {
-    matches!(&subject.kind, Some(v1::subject::Kind::Limit(limit)) if !limit.tier.is_empty())
 }
 
 crate::grpc_service! {

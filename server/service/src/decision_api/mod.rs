@@ -21,8 +21,7 @@ use std::time::Duration;
 use arc_swap::Guard;
 use http::{HeaderMap, HeaderValue};
 use tollgate_admin_api::role::{ListenerPermissions, Permission};
-use tollgate_core::descriptor::{Override, Request};
-use tollgate_core::limit::Quota;
+use tollgate_core::descriptor::{Descriptor, Override, Request};
 use tollgate_core::time::Monotonic;
 use tollgate_proto::RequestBounds;
 use tollgate_proto::v1::subject::Kind;
@@ -186,7 +185,7 @@ impl DecisionApi {
         let wait_max = v1::max_wait(message.max_wait.as_ref())?;
         let names_values =
             subject.is_some_and(|it| matches!(it.kind, Some(v1::subject::Kind::Limit(_))));
-        let options = CallOptions { wait_max, names_values, tier: named_tier(subject), ..options };
+        let options = CallOptions { wait_max, names_values, ..for_subject(subject, options) };
         self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| charge_error(error, active, request))?;
@@ -213,8 +212,11 @@ impl DecisionApi {
                     if !active.can_decide(request.domain) {
                         return Err(DecideError::NotLoaded.into());
                     }
-                    let previewed =
-                        self.shared.decider.preview(active, request, call.options()).await;
+                    let previewed = self
+                        .shared
+                        .decider
+                        .preview(active, request, for_subject(subject, call.options()))
+                        .await;
                     let previewed = previewed.map_err(|error| match error.into() {
                         // A peek changes nothing.
                         DecisionApiError::Unavailable { error, .. } => {
@@ -244,11 +246,8 @@ impl DecisionApi {
         let subject = counted.as_ref().or(subject);
         let parsed = ParsedSubject::parse(subject, hits, &self.shared.bounds, &active.limits)?;
         let mut descriptors = parsed.descriptors();
-        if let Some(Kind::Limit(limit)) = subject.and_then(|subject| subject.kind.as_ref())
-            && !limit.tier.is_empty()
-        {
-            let quota = tier_quota(&active, limit)?.map(Override::Tier);
-            descriptors.iter_mut().for_each(|descriptor| descriptor.limit_override = quota);
+        if let Some(subject) = subject.filter(|subject| subject.tier().is_some()) {
+            apply_tier(&active, subject, &mut descriptors)?;
         }
         self.check_deadline(call)?;
         handle(&active, &parsed.request(&descriptors)).await
@@ -268,7 +267,7 @@ impl DecisionApi {
     ) -> Result<(), DecisionApiError> {
         match subject.and_then(|subject| subject.kind.as_ref()) {
             Some(Kind::Inline(_)) => self.authorize(Permission::InlineLimits, call).map(drop),
-            Some(Kind::Limit(limit)) if !limit.tier.is_empty() => {
+            _ if subject.and_then(Subject::tier).is_some() => {
                 self.authorize(Permission::Tiers, call).map(drop)
             }
             _ => Ok(()),
@@ -334,24 +333,31 @@ impl DecisionApi {
     }
 }
 
-fn named_tier(subject: Option<&Subject>) -> Option<Arc<str>> {
-    let Some(Kind::Limit(limit)) = &subject?.kind else { return None };
-    (!limit.tier.is_empty()).then(|| limit.tier.as_str().into())
+/// Adds what the subject means for the ledger's call.
+fn for_subject(subject: Option<&Subject>, options: CallOptions) -> CallOptions {
+    let needs_all = subject.is_some_and(|it| matches!(it.kind, Some(Kind::Limits(_))));
+    CallOptions { tier: subject.and_then(Subject::tier).map(Arc::from), needs_all, ..options }
 }
 
-/// The quota that the caller's tier has for a limit; `None` if the limit's own applies.
-fn tier_quota(
+/// Gives each of the subject's limits the quota that its tier has.
+fn apply_tier(
     active: &ActiveConfig,
-    limit: &v1::NamedLimit,
-) -> Result<Option<Quota>, DecisionApiError> {
-    let authorization = &active.authorization;
-    let current = authorization.renames.tiers.current(&limit.tier);
+    subject: &Subject,
+    descriptors: &mut [Descriptor<'_>],
+) -> Result<(), v1::FieldError> {
+    let (authorization, tier) = (&active.authorization, subject.tier());
+    let current = authorization.renames.tiers.current(tier.unwrap_or_default());
     if authorization.tiers.binary_search_by_key(&current, |tier| tier).is_err() {
-        return Err(v1::FieldErrorKind::UnknownTier.at("subject.limit.tier").into());
+        let is_list = matches!(subject.kind, Some(Kind::Limits(_)));
+        let field = if is_list { "subject.limits[0].tier" } else { "subject.limit.tier" };
+        return Err(v1::FieldErrorKind::UnknownTier.at(field));
     }
-    Ok(authorization
-        .named_limit(&limit.name)
-        .and_then(|named| named.quota_for(&[], None, Some(&limit.tier))))
+    for (descriptor, limit) in descriptors.iter_mut().zip(subject.named_limits()) {
+        let named = authorization.named_limit(&limit.name);
+        let quota = named.and_then(|named| named.quota_for(&[], None, tier));
+        descriptor.limit_override = quota.map(Override::Tier);
+    }
+    Ok(())
 }
 
 /// Why a charge has failed, and whether a part of it may have been executed.

@@ -57,7 +57,7 @@ impl DecisionApi {
         options: CallOptions,
     ) -> Result<ReserveResponse, DecisionApiError> {
         let subject = message.subject.as_ref();
-        let options = CallOptions { tier: super::named_tier(subject), ..options };
+        let options = super::for_subject(subject, options);
         self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let decider = &self.shared.decider;
             let hold_for =

@@ -88,12 +88,13 @@ impl DecisionApi {
     }
 
     /// Whether only a node can take this check: it has an idempotency key, brings its own limit or
-    /// tier, has more hits than fit 32 bits, or names a limit that the agent's file lacks.
+    /// tier, has more hits than fit 32 bits, or names several limits or one that the agent's file
+    /// lacks.
     pub(super) fn needs_node(&self, message: &CheckRequest) -> bool {
         !message.idempotency_key.is_empty()
             || message.hits > Some(u32::MAX.into())
             || match message.subject.as_ref().and_then(|subject| subject.kind.as_ref()) {
-                Some(Kind::Inline(_)) => true,
+                Some(Kind::Inline(_) | Kind::Limits(_)) => true,
                 Some(Kind::Limit(limit)) => {
                     !limit.tier.is_empty()
                         || self

@@ -12,10 +12,13 @@ use super::wire_duration;
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-#[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_of(["limit", "descriptors", "inline"]))))]
+#[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_of(["limit", "limits", "descriptors", "inline"]))))]
 pub(crate) struct Subject {
     /// A named limit of `tollgate.yaml`. An unknown name returns `unknown_limit`.
     limit: Option<Object<NamedLimit>>,
+    /// Several named limits, of which a denial charges none. Each gets a status, in this order.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    limits: Option<Vec<Object<LimitUse>>>,
     /// Descriptors that are matched against a rate-limit file. Unmatched descriptors are allowed.
     /// The domain's `atomic` option determines whether a denied request charges the other limits.
     descriptors: Option<Object<Descriptors>>,
@@ -38,6 +41,26 @@ struct NamedLimit {
     /// the permission `tiers`.
     #[serde(default)]
     tier: String,
+}
+
+/// One of several named limits.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+struct LimitUse {
+    /// The limit's name.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    name: String,
+    /// One value for each key in the limit's `by`. Other keys are rejected.
+    #[serde(default)]
+    values: Values,
+    /// See `tier` of `NamedLimit`. It must be the same for all limits.
+    #[serde(default)]
+    tier: String,
+    /// The hits of this limit, at most 2^53. Default: the request's `hits`. In a reservation they
+    /// are a fixed cost, which every commit spends.
+    #[cfg_attr(feature = "schema", schemars(range(max = HITS_MAX)))]
+    hits: Option<u64>,
 }
 
 /// Descriptors of one domain.
@@ -125,12 +148,19 @@ enum Algorithm {
 
 impl Subject {
     pub(super) fn into_wire(self) -> Result<v1::Subject, FieldError> {
-        let kind = match (self.limit, self.descriptors, self.inline) {
-            (Some(Object(NamedLimit { name, values, tier })), None, None) => {
+        let kind = match (self.limit, self.limits, self.descriptors, self.inline) {
+            (Some(Object(NamedLimit { name, values, tier })), None, None, None) => {
                 Kind::Limit(v1::NamedLimit { name, values: values.0, tier })
             }
-            (None, Some(Object(all)), None) => Kind::Descriptors(all.into_wire()),
-            (None, None, Some(Object(limit))) => Kind::Inline(limit.into_wire()?),
+            (None, Some(all), None, None) => {
+                let one = |Object(LimitUse { name, values, tier, hits })| v1::LimitUse {
+                    limit: Some(v1::NamedLimit { name, values: values.0, tier }),
+                    hits,
+                };
+                Kind::Limits(v1::NamedLimits { limits: all.into_iter().map(one).collect() })
+            }
+            (None, None, Some(Object(all)), None) => Kind::Descriptors(all.into_wire()),
+            (None, None, None, Some(Object(limit))) => Kind::Inline(limit.into_wire()?),
             _ => return Err(FieldErrorKind::NotExactlyOne.at("subject")),
         };
         Ok(v1::Subject { kind: Some(kind) })
