@@ -1,0 +1,154 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import { describe, test } from "node:test";
+import express5 from "express";
+import express4 from "express4";
+import { protect, protectUpgrade } from "tollgate-client/express";
+import { ALLOWED, DENIED, fail, HELD, listen, setup, until } from "./mock.mjs";
+
+const GET = "GET / HTTP/1.1\r\nHost: shop\r\n\r\n";
+
+function send(server, bytes) {
+  const socket = connect(server.address().port, "127.0.0.1");
+  socket.write(bytes, "latin1");
+  return socket;
+}
+
+for (const [name, express] of Object.entries({ express4, express5 })) {
+  const serve = (t, ...handlers) =>
+    listen(
+      t,
+      express()
+        .set("env", "test")
+        .use(...handlers),
+    );
+
+  describe(name, () => {
+    test("the request is described as sent", async (t) => {
+      const { tollgate, first, errors } = await setup(t, { authorize: ALLOWED });
+      const { server } = await serve(t, "/v1", protect(tollgate), (req, res) =>
+        res.send(req.tollgate.identity.client),
+      );
+      const lines = [
+        "GET /v1/a%2Fb?q=%20 HTTP/1.0",
+        "Host: shop:81",
+        "Authorization: a",
+        "authorization: b",
+        "Cookie: a=1",
+        "Cookie: b=2",
+        "Constructor: \xc3\xa4\xff",
+        "X-Forwarded-For: 192.0.2.1",
+      ];
+      assert.match(
+        await text(send(server, `${lines.join("\r\n")}\r\n\r\n`)),
+        /remaining: 9.*acme$/s,
+      );
+      const { route, host, path, ip, headers } = await first("authorize");
+      assert.deepEqual(
+        [route, host, path, ip],
+        [undefined, "shop:81", "/v1/a%2Fb?q=%20", "127.0.0.1"],
+      );
+      assert.deepEqual(
+        [headers.authorization, headers.cookie, headers.constructor],
+        ["a, b", "a=1; b=2", "ä\ufffd"],
+      );
+      assert.deepEqual(errors, ["untrusted_proxy"]);
+    });
+
+    test("denials pass, and mistakes give 503", async (t) => {
+      const authorize = (count) =>
+        count === 1 ? DENIED : [401, { error: "unauthenticated", message: "" }];
+      const { tollgate, errors } = await setup(t, { authorize });
+      const { url } = await serve(t, protect(tollgate, "api"), fail);
+      const denied = await fetch(url);
+      assert.deepEqual(
+        [denied.status, denied.headers.get("retry-after"), await denied.text()],
+        [429, "3", "später"],
+      );
+      assert.deepEqual([(await fetch(url)).status, errors], [503, ["unauthenticated"]]);
+    });
+
+    test("an empty rejection lets nothing pass", async (t) => {
+      const { tollgate } = await setup(t);
+      const { url } = await serve(
+        t,
+        protect(tollgate, { values: () => Promise.reject() }),
+        (_, res) => res.end(),
+      );
+      assert.equal((await fetch(url)).status, 500);
+    });
+
+    test("settlements read headers and trailers", async (t) => {
+      const { tollgate, first } = await setup(t, { authorize: HELD });
+      const { url } = await serve(t, protect(tollgate, "api"), (_, res) => {
+        res.writeHead(201, { "X-Cost": 4 }).addTrailers({ "X-Late": 5 });
+        res.end();
+      });
+      await fetch(url);
+      const { end, status, values } = await first("settle");
+      assert.deepEqual(
+        [end, status, values],
+        ["complete", 201, { "header:x-cost": "4", "trailer:x-late": "5" }],
+      );
+    });
+
+    test("an exception settles as failed", async (t) => {
+      const { tollgate, calls } = await setup(t, { authorize: HELD });
+      for (const handlers of [
+        [protect(tollgate, "api"), fail],
+        protect(tollgate, "api", async () => fail()),
+      ]) {
+        const { url } = await serve(t, handlers);
+        assert.equal((await fetch(url)).headers.get("x-ratelimit-remaining"), "9");
+        assert.equal((await until(() => calls("settle").pop())).end, "failed");
+      }
+    });
+
+    test("a slot outlasts its client", async (t) => {
+      const { tollgate, calls } = await setup(t, { authorize: HELD });
+      let socket;
+      const work = async (req, res) => {
+        socket.destroy();
+        await once(res, "close");
+        await new Promise(setImmediate);
+        req.tollgate.report({ usage: { input: 3 } });
+      };
+      for (const handlers of [
+        [protect(tollgate, "api"), (req, res) => work(req, res).then(() => res.end())],
+        protect(tollgate, "api", work),
+      ]) {
+        socket = send((await serve(t, handlers)).server, GET);
+        const { end, usage } = await until(() => calls("settle").pop());
+        assert.deepEqual([end, usage], ["cancelled", { input: 3 }]);
+      }
+    });
+
+    test("leaving frees pipelined streams too", async (t) => {
+      const { tollgate, calls } = await setup(t, { authorize: HELD });
+      const stream = t.mock.fn((_, res) => res.write("line"));
+      const socket = send((await serve(t, protect(tollgate, "api"), stream)).server, GET + GET);
+      await until(() => stream.mock.callCount() === 2);
+      socket.destroy();
+      await until(() => calls("settle").filter(({ end }) => end === "cancelled").length === 2);
+    });
+  });
+}
+
+test("WebSocket handshakes are protected", async (t) => {
+  const { tollgate, first } = await setup(t, {
+    authorize: (count) => (count === 1 ? DENIED : HELD),
+  });
+  const { server } = await listen(t);
+  server.on(
+    "upgrade",
+    protectUpgrade(tollgate, "api", (req, socket) =>
+      socket.resume().end(req.tollgate.identity.client),
+    ),
+  );
+  const upgrade = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
+  assert.match(await text(send(server, upgrade)), /^HTTP\/1.1 429.*später$/s);
+  assert.equal(await text(send(server, upgrade)), "acme");
+  assert.equal((await first("settle")).status, 101);
+});
