@@ -1,0 +1,150 @@
+"""The values that decisions return."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from ._errors import TollgateError
+
+Outcome = Literal["allowed", "denied", "unavailable"]
+End = Literal["complete", "failed", "cancelled", "not_started"]
+
+
+@dataclass(frozen=True)
+class Identity:
+    """The verified sender of a request. A field that the credential lacks is None or empty."""
+
+    provider: str | None = None
+    user: str | None = None
+    email: str | None = None
+    client: str | None = None
+    key_id: str | None = None
+    tier: str | None = None
+    roles: tuple[str, ...] = ()
+    scopes: tuple[str, ...] = ()
+    anonymous: bool = False
+    claims: Mapping[str, Any] = field(default_factory=dict, repr=False, hash=False)
+
+
+@dataclass(frozen=True)
+class LimitStatus:
+    """One limit after a decision. `name` and `limit` are None if the quota is unlimited."""
+
+    name: str | None
+    allowed: bool
+    limit: int | None
+    remaining: int
+    reset_after_seconds: float | None
+
+
+@dataclass(frozen=True)
+class Response:
+    """The response to send. If the request is allowed, add only its headers to your own."""
+
+    status: int = 200
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+    body: str = ""
+
+
+@dataclass
+class Result:
+    """One of three outcomes. It is true only if the work may proceed."""
+
+    outcome: Outcome
+    statuses: tuple[LimitStatus, ...] = ()
+    response: Response = field(default_factory=Response)
+    cause: TollgateError | None = None
+    """Why the outcome is `unavailable`."""
+
+    def __bool__(self) -> bool:
+        return self.outcome == "allowed"
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        """The rate-limit headers for your response."""
+        return self.response.headers
+
+    @property
+    def remaining(self) -> int | None:
+        """The hits that the tightest limit has left, or None if no limit counted."""
+        return min((s.remaining for s in self.statuses if s.limit is not None), default=None)
+
+
+@dataclass
+class CheckResult(Result):
+    """The result of a check. It is true if the check was allowed, or failed open."""
+
+    retry_after_seconds: float | None = None
+    """When a denied check would be allowed. None if waiting does not help."""
+    failed_open: bool = False
+
+    def __bool__(self) -> bool:
+        return self.outcome == "allowed" or self.failed_open
+
+
+@dataclass
+class Reservation(CheckResult):
+    """Hits that are held until the end of a `with` block, if the reservation is true."""
+
+    cost: int | None = None
+    """Set this to the real cost. It is charged even if an exception follows."""
+    _id: str | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, repr=False)
+class Hold:
+    """The slots and estimates of a running request."""
+
+    id: str
+    ticket: str
+    reads: tuple[str, ...]
+
+
+@dataclass
+class Decision(Result):
+    """The verdict on a request. It is true if the request is allowed; otherwise send `response`."""
+
+    identity: Identity = field(default_factory=Identity)
+    reason: str | None = None
+    """Why the request is not allowed. For logs, not for clients."""
+    route: str | None = None
+    decision_id: str | None = None
+    _hold: Hold | None = field(default=None, repr=False)
+    _delay_seconds: float = field(default=0.0, repr=False)
+    _status: int | None = field(default=None, repr=False)
+    _usage: dict[str, object] = field(default_factory=dict, repr=False)
+    _values: dict[str, str] = field(default_factory=dict, repr=False)
+
+    def report_usage(
+        self,
+        *,
+        input: int | None = None,
+        output: int | None = None,
+        cache_read: int | None = None,
+        cache_write: int | None = None,
+        reasoning: int | None = None,
+        model: str | None = None,
+    ) -> None:
+        """Sets the request's usage so far. Each number replaces its earlier value."""
+        usage = {
+            "input": input,
+            "output": output,
+            "cache_read": cache_read,
+            "cache_write": cache_write,
+            "reasoning": reasoning,
+            "model": model,
+        }
+        self._usage = self._usage | {k: v for k, v in usage.items() if v is not None}
+
+    def report_values(self, values: Mapping[str, object]) -> None:
+        """Sets parts of the response that costs read, such as `body:/pages`."""
+        for name, value in values.items():
+            self._values[name] = str(value).lower() if isinstance(value, bool) else str(value)
+
+    def report_response(self, status: int, headers: Mapping[str, str] | None = None) -> None:
+        """Sets the response's status and headers. The middleware does this for you."""
+        self._status = status
+        for name, value in (headers or {}).items():
+            self._values.setdefault(f"header:{name.lower()}", value)

@@ -1,0 +1,190 @@
+"""The dependency and the middleware, which must behave alike."""
+
+import asyncio
+from contextlib import suppress
+from typing import Annotated
+
+from fastapi import (
+    APIRouter,
+    Depends,
+    FastAPI,
+    HTTPException,
+    Request,
+    Security,
+    WebSocket,
+)
+from fastapi.responses import Response, StreamingResponse
+from mock_node import ALLOWED, AUTHORIZE, DENIED, HELD, SETTLE, NodeTest
+from tollgate import AsyncClient
+from tollgate._request import warn_of_proxy
+from tollgate.asgi import TollgateMiddleware
+from tollgate.fastapi import (
+    Decision,
+    Identity,
+    NotAllowedError,
+    Protect,
+    decision_of,
+    install,
+)
+
+router = APIRouter()
+
+
+@router.get("/ok")
+def ok():
+    return Response("ok", 201, {"x-cost": "4"})
+
+
+@router.get("/fail")
+def fail(status: int = 0):
+    raise HTTPException(status) if status else ZeroDivisionError
+
+
+@router.get("/stream")
+def stream(request: Request, then: str = ""):
+    async def chunks():
+        yield "ok"
+        decision_of(request).report_usage(output=7)
+        if then == "wait":
+            request.scope["leave"]()
+            await asyncio.Event().wait()
+
+    return StreamingResponse(chunks(), headers={"content-length": "2"})
+
+
+@router.post("/echo")
+async def echo(request: Request):
+    return Response(await request.body())
+
+
+@router.websocket("/socket")
+async def socket(websocket: WebSocket):
+    await websocket.accept()
+    await websocket.close()
+
+
+class Cases:
+    def setUp(self):
+        super().setUp()
+        self.node.on(AUTHORIZE, HELD)
+        self.client = AsyncClient(self.node.url, on_error=self.errors.append)
+        self.app = self.build()
+
+    def request(self, target, *, leaves=False, **scope):
+        """Returns the messages that the application sends, each with the settlements before it."""
+        path, _, query = target.partition("?")
+        sent = []
+
+        async def send(message):
+            sent.append({**message, "settled": len(self.ends())})
+
+        async def main():
+            inbox = asyncio.Queue()
+            first = "websocket.connect" if "type" in scope else "http.request"
+            inbox.put_nowait({"type": first, "body": b"upload"})
+            scope.update(path=path, query_string=query.encode(), root_path="")
+            scope["leave"] = lambda: inbox.put_nowait({"type": "http.disconnect"})
+            if leaves:
+                scope["leave"]()
+            async with self.client:
+                defaults = {"type": "http", "method": "GET", "headers": []}
+                with suppress(ZeroDivisionError):
+                    await self.app(defaults | scope, inbox.get, send)
+
+        asyncio.run(main())
+        return sent
+
+    def test_every_response_has_headers_and_settles_once(self):
+        for target in ("/ok", "/fail?status=404", "/fail", "/stream"):
+            self.assertIn((b"ratelimit", b"r=1"), self.request(target)[0]["headers"])
+        expected = [("complete", 201), ("complete", 404), ("failed", 500), ("complete", 200)]
+        self.assertEqual(self.ends(), expected)
+        self.assertEqual(self.node.wait(SETTLE)["values"], {"header:x-cost": "4"})
+
+    def test_a_stream_settles_after_its_usage_and_before_its_last_byte(self):
+        self.assertEqual([message["settled"] for message in self.request("/stream")], [0, 1, 1])
+        self.assertEqual(self.node.wait(SETTLE)["usage"], {"output": 7})
+
+    def test_the_client_leaves_a_stream(self):
+        self.request("/stream?then=wait")
+        self.assertEqual(self.ends(), [("cancelled", 200)])
+
+    def test_the_client_leaves_the_queue(self):
+        self.node.on(AUTHORIZE, {**HELD, "delay_seconds": 600})
+        self.request("/ok", leaves=True)
+        self.assertEqual(self.ends(), [("not_started", None)])
+
+    def test_a_queued_request_keeps_its_body(self):
+        self.node.on(AUTHORIZE, {**ALLOWED, "delay_seconds": 0.01})
+        self.assertEqual(self.request("/echo", method="POST")[1]["body"], b"upload")
+        self.assertEqual(self.ends(), [])
+
+    def test_a_denial_is_unchanged(self):
+        self.node.on(AUTHORIZE, DENIED)
+        start, body, *_ = self.request("/ok")
+        self.assertEqual((start["status"], body["body"]), (429, b"slow down"))
+        self.assertEqual(start["headers"], [(b"retry-after", b"7"), (b"content-length", b"9")])
+
+    def test_a_bad_token_gives_503(self):
+        self.node.on(AUTHORIZE, (401, {"error": "unauthenticated", "message": ""}))
+        self.assertEqual(self.request("/ok")[0]["status"], 503)
+        self.assertEqual([error.code for error in self.errors], ["unauthenticated"])
+
+    def test_protects_websockets(self):
+        self.node.on(AUTHORIZE, HELD, DENIED)
+        self.assertEqual(self.request("/socket", type="websocket")[0]["settled"], 0)
+        self.assertEqual(self.ends(), [("complete", 101)])
+        self.assertEqual(self.request("/socket", type="websocket")[0]["type"], "websocket.close")
+        sent = self.request("/socket", type="websocket", extensions={"websocket.http.response": {}})
+        self.assertEqual(sent[0]["status"], 429)
+
+    def test_describes_the_raw_request(self):
+        headers = [(b"cookie", b"\xff"), (b"forwarded", b"a")] * 2
+        warn_of_proxy.cache_clear()
+        with self.assertLogs("tollgate"):
+            self.request("/ok?a=%2F", raw_path=b"/%6Fk", headers=headers, client=("::1", 1))
+        call = self.node.wait(AUTHORIZE)
+        self.assertEqual((call["path"], call["ip"]), ("/%6Fk?a=%2F", "::1"))
+        self.assertEqual(call["headers"], {"cookie": "\ufffd; \ufffd", "forwarded": "a, a"})
+
+
+class MiddlewareTest(Cases, NodeTest):
+    def build(self):
+        return TollgateMiddleware(FastAPI(routes=router.routes), "api", client=self.client)
+
+
+class DependencyTest(Cases, NodeTest):
+    def build(self):
+        app = FastAPI()
+        install(app, self.client)
+        app.include_router(router, dependencies=[Depends(Protect("api"))])
+
+        @app.get("/me", dependencies=[Security(Protect("api"), scopes=["read"])])
+        def me(decision: Annotated[Decision, Depends(Protect("api"))]):
+            return decision.identity.client
+
+        return app
+
+    def test_a_repeated_dependency_counts_once(self):
+        self.assertEqual(self.request("/me")[1]["body"], b'"acme"')
+        self.assertEqual(len(self.node.calls(AUTHORIZE)), 1)
+        self.assertNotIn("parameters", self.app.openapi()["paths"]["/me"]["get"])
+
+    def test_can_be_overridden(self):
+        decision = Decision("allowed", identity=Identity(client="test"))
+        self.app.dependency_overrides[Protect("api")] = lambda: decision
+        self.assertEqual(self.request("/me")[1]["body"], b'"test"')
+
+    def test_a_handler_can_replace_a_denial(self):
+        self.node.on(AUTHORIZE, DENIED)
+        self.app.add_exception_handler(NotAllowedError, lambda *_: Response(status_code=418))
+        self.assertEqual(self.request("/ok")[0]["status"], 418)
+
+
+class DependencyBehindMiddlewareTest(DependencyTest):
+    """`app.middleware` runs the handler in another task, and streams every response."""
+
+    def build(self):
+        app = super().build()
+        app.middleware("http")(lambda request, call_next: call_next(request))
+        return app
