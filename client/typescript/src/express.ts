@@ -19,8 +19,8 @@ declare global {
   }
 }
 
-export type ProtectOptions = RouteOptions<[request: Request]>;
-export type UpgradeOptions = RouteOptions<[request: IncomingMessage]>;
+export type ProtectOptions = RouteOptions<Request>;
+export type UpgradeOptions = RouteOptions<IncomingMessage>;
 
 type Handler = (request: Request, response: Response, next: NextFunction) => unknown;
 /** It names no `Request`, so Express still infers `params` for the handlers after it. */
@@ -46,7 +46,7 @@ export function protect(
     });
     let decision;
     try {
-      decision = await admitIncoming(tollgate, options, [request], {
+      decision = await admitIncoming(tollgate, options, request, {
         method: request.method,
         scheme: /^(https|wss)$/i.test(request.protocol) ? "https" : "http",
         host: hostOf(request),
@@ -99,7 +99,7 @@ export function protectUpgrade(
   const options = typeof route === "string" ? { route } : route;
   const run = async (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     const closed = new Promise((resolve) => socket.once("close", resolve));
-    const decision = await admitIncoming(tollgate, options, [request], {
+    const decision = await admitIncoming(tollgate, options, request, {
       method: request.method,
       scheme: "encrypted" in socket ? "https" : "http",
       host: request.headers.host,

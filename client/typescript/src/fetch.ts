@@ -6,7 +6,7 @@ import { admitIncoming, encodeBytes, ORPHAN_MS, type RouteOptions } from "./midd
 import { unref, waitAtMost } from "./runtime.js";
 import type { Admission, OpenAdmission, Optional, RequestEnd } from "./types.js";
 
-export type ProtectOptions<Args extends unknown[] = [request: Request]> = RouteOptions<Args> &
+export type ProtectOptions = RouteOptions<Request> &
   Optional<{
     /**
      * Keeps a serverless function alive for its reports, such as `after` of Next.js. Default: the
@@ -37,10 +37,10 @@ export function protect<
   Result extends Response | undefined = Response,
 >(
   tollgate: Tollgate,
-  route: string | ProtectOptions<[request: Req, ...rest: NoInfer<Rest>]>,
+  route: string | ProtectOptions,
   handler: (request: Req, admission: Admission, ...rest: Rest) => Result | Promise<Result>,
 ): (request: Req, ...rest: Rest) => Promise<Response | Result> {
-  const options: Exclude<typeof route, string> = typeof route === "string" ? { route } : route;
+  const options: ProtectOptions = typeof route === "string" ? { route } : route;
   return async (request, ...rest) => {
     const platforms: Platform[] = rest.filter(isObject);
     const context = options.waitUntil ? options : platforms.find((item) => item.waitUntil);
@@ -51,12 +51,7 @@ export function protect<
 
     let decision;
     try {
-      decision = await admitIncoming(
-        tollgate,
-        options,
-        [request, ...rest],
-        describe(request, platforms),
-      );
+      decision = await admitIncoming(tollgate, options, request, describe(request, platforms));
     } catch (error) {
       if (request.signal.aborted) return new Response(null, { status: CLIENT_LEFT });
       throw error;

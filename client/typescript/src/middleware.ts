@@ -5,13 +5,13 @@ import { RejectedError, TollgateError, UnavailableError } from "./errors.js";
 import type { AuthorizeRequest, Optional } from "./types.js";
 import { unavailable } from "./wire.js";
 
-export type RouteOptions<Args extends unknown[]> = Optional<{
+export type RouteOptions<Req> = Optional<{
   /** The route's ID in tollgate.yaml. Without it, the method, host and path select the route. */
   route: string;
   /** Returns the client's address. Default: the one that the framework reports. */
-  ip: (...args: Args) => string | null | undefined;
+  ip: (request: Req) => string | null | undefined;
   /** Returns values that only you know, named `context:NAME` or `body:/POINTER`. */
-  values: (...args: Args) => Record<string, string> | Promise<Record<string, string>>;
+  values: (request: Req) => Record<string, string> | Promise<Record<string, string>>;
   /** Whether to return `identity.claims`. */
   claims: boolean;
 }>;
@@ -29,18 +29,18 @@ const FORWARDED = /^(x-forwarded-for|forwarded)$/i;
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const warned = new WeakSet<Tollgate>();
 
-export async function admitIncoming<Args extends unknown[]>(
+export async function admitIncoming<Req>(
   tollgate: Tollgate,
-  options: RouteOptions<Args>,
-  args: Args,
+  options: RouteOptions<Req>,
+  original: Req,
   request: Incoming,
 ): ReturnType<Tollgate["admit"]> {
   request.route = options.route;
   request.claims = options.claims;
   request.path = decodeBytes(request.path);
-  request.ip = parseIp(options.ip ? options.ip(...args) : request.ip);
+  request.ip = parseIp(options.ip ? options.ip(original) : request.ip);
   for (const header of request.headers) header[1] = decodeBytes(header[1]);
-  if (options.values) request.values = await options.values(...args);
+  if (options.values) request.values = await options.values(original);
   if (!options.ip) warnOfProxy(tollgate, request);
   try {
     return await tollgate.admit(request);
