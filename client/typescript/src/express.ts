@@ -149,9 +149,10 @@ async function runHeld(
   response: Response,
   { closed, proceed, next }: Steps,
 ) {
-  const trailers = captureTrailers(response);
+  const sent = watchOutput(response);
   // Node hides the headers of `writeHead` from `getHeader` unless one was set before.
   response.setHeader("x-tollgate", "").removeHeader("x-tollgate");
+  const { socket } = response.req;
   const wasComplete = closed.then(() => response.writableEnded);
   let hasFailed = false;
   let hasReturned;
@@ -160,8 +161,8 @@ async function runHeld(
     await running;
     hasReturned = running instanceof Promise;
   } catch (error) {
-    // An exception after the client has left is usually the result of that.
-    hasFailed = !response.destroyed;
+    // An exception after the response's end, or after the client has left, changes no charge.
+    hasFailed = !response.destroyed && !response.writableEnded;
     hasReturned = true;
     next(toError(error));
   }
@@ -172,11 +173,15 @@ async function runHeld(
   } else if (!hasReturned && !response.headersSent && !response.writableEnded) {
     // The handler is still at work, and a client must not escape its limit by leaving.
     await whenEnded(response);
+  } else if (response.headersSent && !socket.readableEnded && !socket.errored) {
+    // The client did not leave: Express closes the socket for an exception after the headers.
+    end = "failed";
   }
   await admission.settle(end, {
     status: response.headersSent || response.writableEnded ? response.statusCode : 0,
     header: (name) => response.getHeader(name)?.toString(),
-    trailer: (name) => trailers[name],
+    trailer: (name) => sent.trailers[name],
+    hasOutput: sent.hasOutput,
   });
 }
 
@@ -206,15 +211,21 @@ function whenEnded(response: Response): Promise<void> {
   });
 }
 
-/** Wraps `addTrailers`, because Node has no way to read them back. */
-function captureTrailers(response: Response): Record<string, string> {
-  const trailers = {};
+/** Wraps `write` and `addTrailers`, because Node has no way to ask what they have sent. */
+function watchOutput(response: Response) {
+  const trailers: Record<string, string> = {};
+  const sent = { trailers, hasOutput: false };
+  const write = response.write.bind(response) as (...args: unknown[]) => boolean;
+  response.write = (...args: unknown[]) => {
+    sent.hasOutput ||= args[0] !== "";
+    return write(...args);
+  };
   const add = response.addTrailers.bind(response);
   response.addTrailers = (headers) => {
     add(headers);
     Object.assign(trailers, joinHeaders(headers as HeadersLike));
   };
-  return trailers;
+  return sent;
 }
 
 /** `request.headers` drops a second `Authorization`, which Tollgate must see. */

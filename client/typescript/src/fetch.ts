@@ -86,13 +86,17 @@ export function protect<
   };
 }
 
-type Settle = (end: RequestEnd, response: Response | undefined) => Promise<void>;
+type Settle = (end: RequestEnd, response?: Response, hasOutput?: boolean) => Promise<void>;
 
 function settler(admission: OpenAdmission, onEnd: (() => void) | undefined): Settle {
-  return async (end, response) => {
+  return async (end, response, hasOutput = false) => {
     await admission.settle(
       end,
-      response && { status: response.status, header: (name) => response.headers.get(name) },
+      response && {
+        status: response.status,
+        hasOutput,
+        header: (name) => response.headers.get(name),
+      },
     );
     onEnd?.();
   };
@@ -143,10 +147,11 @@ async function settleAfterBody(request: Request, response: Response, settle: Set
   }
   const reader = response.body.getReader();
   let isCancelled = false;
+  let hasOutput = false;
   const finish = (end: RequestEnd) => {
     clearTimeout(unread);
     signal.removeEventListener("abort", onAbort);
-    return settle(end, response);
+    return settle(end, response, hasOutput);
   };
   const cancel = async (reason: unknown) => {
     if (isCancelled) return;
@@ -173,6 +178,7 @@ async function settleAfterBody(request: Request, response: Response, settle: Set
       if (!isCancelled) await finish("complete");
       controller.close();
     } else {
+      hasOutput ||= read.value.length > 0;
       controller.enqueue(read.value);
     }
   };

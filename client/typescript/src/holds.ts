@@ -61,6 +61,8 @@ export class Holds {
         if (settlement) return settlement;
         this.#stop(hold.id);
         status ??= response?.status;
+        // With a status below 400, Tollgate would charge the failure for its output.
+        if (end === "failed" && !response?.hasOutput && Number(status) < 400) status = undefined;
         const body = {
           ticket: hold.ticket,
           end,

@@ -141,6 +141,8 @@ export type RequestEnd = "complete" | "failed" | "cancelled" | "not_started";
 /** What a settlement reads of your response. */
 export interface ResponseSummary {
   status: number;
+  /** Whether some of the body was sent. A failure before that costs no estimate. */
+  hasOutput?: boolean;
   header?: (name: string) => string | null | undefined;
   trailer?: (name: string) => string | null | undefined;
 }

@@ -106,6 +106,21 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
       }
     });
 
+    test("only failures after output keep their status", async (t) => {
+      const { tollgate, calls } = await setup(t, { authorize: HELD });
+      for (const [begin, expected] of [
+        ["flushHeaders", undefined],
+        ["write", 200],
+      ]) {
+        const { server } = await serve(t, protect(tollgate, "api"), (_, res) =>
+          fail(res[begin]("line")),
+        );
+        await text(send(server, GET));
+        const { end, status } = await until(() => calls("settle").pop());
+        assert.deepEqual([end, status], ["failed", expected]);
+      }
+    });
+
     test("a slot outlasts its client", async (t) => {
       const { tollgate, calls } = await setup(t, { authorize: HELD });
       let socket;

@@ -54,6 +54,7 @@ test("waitUntil covers every kind of end", async (t) => {
     const served = protect(tollgate, "api", handler)(request(init), {}, context).then(use);
     await (end === "failed" ? assert.rejects(served, RangeError) : served);
     await background;
+    if (end === "failed") assert.equal(calls("settle")[0].status, undefined);
     assert.deepEqual(
       calls("settle")
         .splice(0)
