@@ -1,7 +1,6 @@
 """The dependency and the middleware, which must behave alike."""
 
 import asyncio
-from contextlib import suppress
 from typing import Annotated
 
 from fastapi import (
@@ -43,6 +42,9 @@ def fail(status: int = 0):
 @router.get("/stream")
 def stream(request: Request, then: str = ""):
     async def chunks():
+        if then.startswith("fail"):
+            yield "o" if then == "fail_late" else ""
+            raise ZeroDivisionError
         yield "ok"
         decision_of(request).report_usage(output=7)
         if then == "wait":
@@ -88,8 +90,12 @@ class Cases:
                 scope["leave"]()
             async with self.client:
                 defaults = {"type": "http", "method": "GET", "headers": []}
-                with suppress(ZeroDivisionError):
+                try:
                     await self.app(defaults | scope, inbox.get, send)
+                except Exception as error:
+                    # Some versions of Starlette wrap a stream's exception in a group.
+                    if "ZeroDivisionError" not in repr(error):
+                        raise
 
         asyncio.run(main())
         return sent
@@ -97,13 +103,18 @@ class Cases:
     def test_every_response_has_headers_and_settles_once(self):
         for target in ("/ok", "/fail?status=404", "/fail", "/stream"):
             self.assertIn((b"ratelimit", b"r=1"), self.request(target)[0]["headers"])
-        expected = [("complete", 201), ("complete", 404), ("failed", 500), ("complete", 200)]
+        expected = [("complete", 201), ("complete", 404), ("failed", None), ("complete", 200)]
         self.assertEqual(self.ends(), expected)
         self.assertEqual(self.node.wait(SETTLE)["values"], {"header:x-cost": "4"})
 
     def test_a_stream_settles_after_its_usage_and_before_its_last_byte(self):
         self.assertEqual([message["settled"] for message in self.request("/stream")], [0, 1, 1])
         self.assertEqual(self.node.wait(SETTLE)["usage"], {"output": 7})
+
+    def test_a_failed_stream_has_a_status_only_after_output(self):
+        self.request("/stream?then=fail_early")
+        self.request("/stream?then=fail_late")
+        self.assertEqual(self.ends(), [("failed", None), ("failed", 200)])
 
     def test_the_client_leaves_a_stream(self):
         self.request("/stream?then=wait")

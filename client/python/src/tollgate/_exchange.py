@@ -72,7 +72,8 @@ class Exchange:
         self._unsent: list[Message] = []
         self._bytes_left: int | None = None
         self._has_trailers = False
-        self._has_failed = False
+        self.has_failed = False
+        self._has_output = False
 
     async def admit(self, client: AsyncClient, route: str | None, parts: RequestParts) -> Decision:
         """Authorizes the request, and waits for its turn."""
@@ -100,6 +101,9 @@ class Exchange:
         async with AsyncExitStack() as stack:
             for client, decision in self._allowed:
                 if decision._hold:
+                    # With a status, Tollgate would charge for output that was never sent.
+                    if end == "failed" and not self._has_output:
+                        decision._status = None
                     steps = client._decisions.settle(decision, end)
                     stack.push_async_callback(client._run_shielded, steps)
 
@@ -113,7 +117,7 @@ class Exchange:
             # The client can send its next request as soon as it has the last byte, so the slot
             # must be free by then. With a known length, that byte may precede the last message.
             if self._track(message):
-                end: End = "failed" if self._has_failed else "complete"
+                end: End = "failed" if self.has_failed else "complete"
                 await self.settle("cancelled" if self.has_left else end)
             elif self._bytes_left == 0:
                 if message["type"] not in BODIES or (message.get("body") and not self._is_head):
@@ -123,6 +127,8 @@ class Exchange:
             while self._unsent:
                 await self._send(self._unsent.pop(0))
             await self._send(message)
+            if message.get("body") or message["type"] == "websocket.send":
+                self._has_output = True
         except OSError:
             self.has_left = True
             raise
@@ -160,7 +166,7 @@ class Exchange:
             for _, decision in self._allowed:
                 decision.report_response(status, headers)
             # Frameworks send their error page from an `except` block, and raise only afterwards.
-            self._has_failed = status >= 500 and sys.exc_info()[0] is not None
+            self.has_failed |= status >= 500 and sys.exc_info()[0] is not None
             self._has_trailers = message.get("trailers", False)
             length = "0" if status in (204, 304) else headers.get("content-length", "")
             if length.isdecimal() and status != 101 and not self._has_trailers:

@@ -144,7 +144,10 @@ class Decision(Result):
             self._values[name] = str(value).lower() if isinstance(value, bool) else str(value)
 
     def report_response(self, status: int, headers: Mapping[str, str] | None = None) -> None:
-        """Sets the response's status and headers. The middleware does this for you."""
+        """Sets the response's status and headers. The middleware does this for you.
+
+        Call it once there is output: from then on, an exception costs at least the estimate.
+        """
         self._status = status
         for name, value in (headers or {}).items():
             self._values.setdefault(f"header:{name.lower()}", value)

@@ -10,7 +10,7 @@ from starlette.middleware.errors import ServerErrorMiddleware
 from starlette.requests import HTTPConnection
 
 from ._client import AsyncClient
-from ._exchange import App, Receive, Scope, Send, observe, refuse
+from ._exchange import SCOPE_KEY, App, Receive, Scope, Send, observe, refuse
 from ._results import Decision
 from .asgi import TollgateMiddleware
 
@@ -34,7 +34,7 @@ def install(app: Starlette, client: AsyncClient | None = None) -> AsyncClient:
         raise RuntimeError("the application has started; call install(app) where you create it")
     app.state.tollgate = client = client or AsyncClient()
     # Innermost, so that denials pass through the user's middleware, such as that for CORS.
-    app.user_middleware.append(Middleware(_RefusalMiddleware))
+    app.user_middleware.append(Middleware(_HandlerErrorMiddleware))
     build = app.build_middleware_stack
 
     def build_observed() -> App:
@@ -56,7 +56,7 @@ def decision_of(request: HTTPConnection) -> Decision:
     )
 
 
-class _RefusalMiddleware:
+class _HandlerErrorMiddleware:
     def __init__(self, app: App) -> None:
         self.app = app
 
@@ -65,3 +65,7 @@ class _RefusalMiddleware:
             await self.app(scope, receive, send)
         except NotAllowedError as error:
             await refuse(scope, send, error.decision.response)
+        except Exception:
+            # `BaseHTTPMiddleware` can end a broken stream as if it were complete.
+            scope[SCOPE_KEY].has_failed = True
+            raise
