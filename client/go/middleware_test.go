@@ -1,0 +1,105 @@
+package tollgate
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+)
+
+func serveHeld(t *testing.T, handler http.HandlerFunc) (*mock, string) {
+	m := newMock(t, script{"authorize": {ok(held)}})
+	app := httptest.NewServer(m.client().ProtectFunc("api", handler))
+	t.Cleanup(app.Close)
+	return m, app.URL
+}
+
+func TestRequestIsSentAsReceived(t *testing.T) {
+	for _, target := range []string{"/v1/a%2Fb?q=%20", "http://example.com/v1/a%2Fb?q=%20"} {
+		m := newMock(t, script{"authorize": {ok(denied)}})
+		r, w := httptest.NewRequest("GET", target, nil), httptest.NewRecorder()
+		r.Header = http.Header{"Cookie": {"a", "b"}, "X-Forwarded-For": {"10.0.0.1", "\xff"}}
+		http.StripPrefix("/v1", m.client().Protect("")(nil)).ServeHTTP(w, r)
+		sent := m.call("authorize", 0)
+		expect(t, "<nil> /v1/a%2Fb?q=%20 192.0.2.1", sent["route"], sent["path"], sent["ip"])
+		expect(t, "map[cookie:a; b x-forwarded-for:10.0.0.1, \ufffd]", sent["headers"])
+		expect(t, "429 7 no", w.Code, w.Header().Get("Retry-After"), w.Body)
+	}
+}
+
+func TestBadTokenGives503(t *testing.T) {
+	m := newMock(t, script{"authorize": {reject(401, "unauthenticated")}})
+	var reported error
+	client, w := m.client(WithOnError(func(err error) { reported = err })), httptest.NewRecorder()
+	client.Protect("api")(nil).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	expect(t, "503 unauthenticated <nil> []", w.Code, reported.(*Error).Code, client.Close(), m.all("abandon"))
+}
+
+func TestSettlementPrecedesEndOfResponse(t *testing.T) {
+	m, url := serveHeld(t, func(w http.ResponseWriter, r *http.Request) {
+		FromContext(r.Context()).SetUsage(Usage{Input: 3, Output: -1})
+		FromContext(r.Context()).SetValue("body:/N", "4")
+		w.WriteHeader(http.StatusEarlyHints)
+		w.Header().Set("X-Cost", "5")
+		w.WriteHeader(http.StatusCreated)
+		controller := http.NewResponseController(w)
+		expect(t, "<nil> <nil>", controller.SetWriteDeadline(time.Time{}), controller.Flush())
+		w.Header().Set(http.TrailerPrefix+"X-Late", "6")
+	})
+	response := must(http.Get(url))
+	must(io.ReadAll(response.Body))
+	expect(t, "4", response.Header.Get("X-RateLimit-Remaining"))
+	expect(t, "[map[end:complete status:201 ticket:"+ticket+" usage:map[input:3] "+
+		"values:map[body:/N:4 header:x-cost:5 trailer:x-late:6]]]", m.all("settle"))
+}
+
+func TestPanicSettlesAsFailed(t *testing.T) {
+	m, url := serveHeld(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	_, err := http.Get(url)
+	expect(t, "true failed", err != nil, m.call("settle", 0)["end"])
+}
+
+func TestSlotOutlastsDepartedClient(t *testing.T) {
+	release := make(chan struct{})
+	m, url := serveHeld(t, func(w http.ResponseWriter, r *http.Request) { stall(w, r); <-release })
+	must(http.Get(url)).Body.Close()
+	expect(t, "[h] []", m.call("renew", 2)["holds"], m.all("settle"))
+	close(release)
+	expect(t, "cancelled 200", m.call("settle", 0)["end"], m.call("settle", 0)["status"])
+}
+
+func TestHijackedConnectionKeepsItsSlot(t *testing.T) {
+	conns := make(chan net.Conn, 1)
+	m, url := serveHeld(t, func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, _ := w.(http.Hijacker).Hijack()
+		io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n")
+		conns <- conn
+	})
+	defer must(http.Get(url)).Body.Close()
+	expect(t, "[h] []", m.call("renew", 2)["holds"], m.all("settle"))
+	(<-conns).Close()
+	expect(t, "complete 101", m.call("settle", 0)["end"], m.call("settle", 0)["status"])
+}
+
+func TestLeavingAfterWholeBodyIsComplete(t *testing.T) {
+	m := newMock(t, script{"authorize": {ok(held)}})
+	client := m.client()
+	ctx, leave := context.WithCancel(background)
+	r := httptest.NewRequest("GET", "/", nil).WithContext(ctx)
+	nextWouldWait := func() bool {
+		_, found := client.endings.byCaller.Load(callerOf(NewRequest("api", r)))
+		return found
+	}
+	client.ProtectFunc("api", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "2")
+		for _, want := range []string{"false", "true"} {
+			io.WriteString(w, "x")
+			expect(t, want, nextWouldWait())
+		}
+		leave()
+	}).ServeHTTP(httptest.NewRecorder(), r)
+	expect(t, "complete false", m.call("settle", 0)["end"], nextWouldWait())
+}
