@@ -45,7 +45,7 @@ func (d *Decision) SetValue(name, value string) {
 }
 
 // SetStatus reports the response's HTTP status in [Client.Guard]. The default is 200, or 500 after
-// a failure.
+// a failure. A failure with a status below 400 is charged as one that had sent output.
 func (d *Decision) SetStatus(status int) {
 	d.hold.edit(func(s *settlement) { s.Status = status })
 }

@@ -1,7 +1,6 @@
 package tollgate
 
 import (
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -70,10 +69,6 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.client.endings.wait(caller)
 	decision, err := m.client.admit(ctx, request)
 	if !decision.Allowed() {
-		if decision.Reason == "unknown_route" {
-			// The client's 404 would hide the typo.
-			err = fmt.Errorf("tollgate: route %q is unknown; add it to `routes` in tollgate.yaml", m.route)
-		}
 		if err != nil && !hasLeft(ctx) {
 			m.client.nodes.onError(err)
 		}

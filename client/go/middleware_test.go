@@ -57,9 +57,14 @@ func TestSettlementPrecedesEndOfResponse(t *testing.T) {
 }
 
 func TestPanicSettlesAsFailed(t *testing.T) {
-	m, url := serveHeld(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	_, err := http.Get(url)
-	expect(t, "true failed", err != nil, m.call("settle", 0)["end"])
+	for output, want := range map[string]string{"": "true failed <nil>", "text": "true failed 200"} {
+		m, url := serveHeld(t, func(w http.ResponseWriter, _ *http.Request) {
+			io.WriteString(w, output)
+			panic(http.ErrAbortHandler)
+		})
+		_, err := http.Get(url)
+		expect(t, want, err != nil, m.call("settle", 0)["end"], m.call("settle", 0)["status"])
+	}
 }
 
 func TestSlotOutlastsDepartedClient(t *testing.T) {

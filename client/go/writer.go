@@ -18,11 +18,12 @@ type responseWriter struct {
 	request *http.Request
 	caller  caller
 
-	status  int
-	unsent  int64           // the rest of the body in bytes; negative if unknown
-	broken  bool            // a write has failed
-	settled func()          // set once the client may have the whole response
-	conn    context.Context // set by Hijack, and ends when the connection is closed
+	status    int
+	unsent    int64           // the rest of the body in bytes; negative if unknown
+	hasOutput bool            // the body has begun
+	broken    bool            // a write has failed
+	settled   func()          // set once the client may have the whole response
+	conn      context.Context // set by Hijack, and ends when the connection is closed
 }
 
 // Unwrap is for [http.ResponseController].
@@ -38,6 +39,7 @@ func (w *responseWriter) WriteHeader(status int) {
 func (w *responseWriter) Write(data []byte) (int, error) {
 	w.advance(len(data))
 	count, err := w.ResponseWriter.Write(data)
+	w.hasOutput = w.hasOutput || count > 0
 	w.observe(err)
 	return count, err
 }
@@ -110,6 +112,9 @@ func (w *responseWriter) finish(h *hold, returned bool) {
 		end = endCancelled
 	case !returned, w.status == 0 && ctx.Err() != nil:
 		end = endFailed
+		if !w.hasOutput && w.conn == nil {
+			w.status = 0 // a status below 400 would claim output, which costs at least the estimate
+		}
 	default:
 		w.status = cmp.Or(w.status, http.StatusOK)
 	}
