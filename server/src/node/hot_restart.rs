@@ -184,6 +184,8 @@ impl InheritedSockets {
 pub(super) struct HotRestart {
     sockets: Vec<TcpListener>,
     successor: Successor,
+    /// The inspection and hot restart sockets, if [`Self::bind_early`] found them free.
+    bound: Option<[AdminSocket; 2]>,
 }
 
 impl HotRestart {
@@ -192,7 +194,16 @@ impl HotRestart {
         let (first, others) = edge.split_at(edge.len().min(1));
         let all = first.iter().chain([admin]).chain(others);
         let sockets = all.map(TcpListener::try_clone).collect::<io::Result<_>>()?;
-        Ok(Self { sockets, successor: Successor::listen()? })
+        Ok(Self { sockets, successor: Successor::listen()?, bound: None })
+    }
+
+    /// Binds its own sockets before the edge reports ready, because `--take-over` may follow at once.
+    pub(super) fn bind_early(self) -> Self {
+        let bind = |path: PathBuf| AdminSocket::bind(&path).ok();
+        Self {
+            bound: bind(inspection_path()).and_then(|first| Some([first, bind(path())?])),
+            ..self
+        }
     }
 
     /// Returns once another process accepts in place of this one. `sockets_sent` is true from when
@@ -210,11 +221,16 @@ impl HotRestart {
     }
 
     async fn serve(&mut self, sockets_sent: &watch::Sender<bool>) -> anyhow::Result<()> {
-        // The one that this process took over from may still have them.
-        let (inspection, _inspection_file) =
-            bind_when_free(&inspection_path(), PEER_TIMEOUT).await?.into_parts();
+        let [inspection, socket] = match self.bound.take() {
+            Some(bound) => bound,
+            // The one that this process took over from may still have them.
+            None => [
+                bind_when_free(&inspection_path(), PEER_TIMEOUT).await?,
+                bind_when_free(&path(), PEER_TIMEOUT).await?,
+            ],
+        };
+        let (inspection, _inspection_file) = inspection.into_parts();
         let inspection = tokio::net::UnixListener::from_std(inspection)?;
-        let socket = bind_when_free(&path(), PEER_TIMEOUT).await?;
         let owner = socket.user();
         let (listener, _file) = socket.into_parts();
         let listener = tokio::net::UnixListener::from_std(listener)?;

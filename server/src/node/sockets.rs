@@ -92,7 +92,7 @@ impl Sockets {
             admin: admin.local_addr()?,
             has_admin_socket: admin_socket.is_some(),
         };
-        let hot_restart = Some(HotRestart::new(&edge, &admin)?);
+        let hot_restart = Some(HotRestart::new(&edge, &admin)?.bind_early());
         let (admin, edge) = (admin.into(), edge.into_iter().map(Listener::from).collect());
         Ok(Self { decide: None, http: None, admin, edge, admin_socket, addresses, hot_restart })
     }
