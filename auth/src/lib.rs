@@ -25,6 +25,7 @@ mod policy;
 pub mod reasons;
 mod renames;
 mod request;
+mod request_part;
 mod requirement;
 #[cfg(test)]
 mod test_vectors;
@@ -63,7 +64,8 @@ pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,
 };
 pub use self::renames::{Aliases, Renames};
-pub use self::request::{AuthRequest, EDGE_KEY, Headers, NormalizedTarget};
+pub use self::request::{AuthRequest, EDGE_KEY, FROM_CODE_KEY, Headers, NormalizedTarget};
+pub use self::request_part::RequestPart;
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;

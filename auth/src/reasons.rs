@@ -191,10 +191,12 @@ declare_errors! {
         /// names Tollgate nodes.
         UNREADABLE_RESPONSE = 503 "unreadable",
         /// The route has a concurrency limit or a cost from the response, but the proxy does not
-        /// report when a request ends. Use Tollgate's edge, or Envoy as in `docs/proxies.md`.
+        /// report when a request ends. Use Tollgate's edge, Envoy as in `docs/proxies.md`, or
+        /// `Authorize` with `can_hold`.
         END_NOT_REPORTED = 503 "end_not_reported",
         /// A limit counts by the request body, which the proxy did not supply. Only Tollgate's edge
-        /// does, and a standalone edge only if its version and configuration know the limit.
+        /// does, and a standalone edge only if its version and configuration know the limit. A
+        /// caller of `Authorize` sends it in `values`.
         VALUE_UNAVAILABLE = 503 "value_unavailable",
     }
 }

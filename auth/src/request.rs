@@ -9,6 +9,9 @@ use tollgate_core::route::{HeaderLookup, RouteRequest};
 /// The context key for a standalone edge's name, used in logs and metrics.
 pub const EDGE_KEY: &str = "tollgate.edge";
 
+/// The context key that marks a call of `Authorize`.
+pub const FROM_CODE_KEY: &str = "tollgate.from_code";
+
 /// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
 /// message.
 #[derive(Clone, Debug, Default)]

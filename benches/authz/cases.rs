@@ -45,8 +45,7 @@ const KEY_NANOS: Option<f64> = Some(5_000.0);
 /// With a cached token, a policy and the limit of a tier.
 const PLAN_NANOS: Option<f64> = Some(10_000.0);
 
-/// Run in addition to [`CASES`], in process only: over the wire a key would have to be created
-/// first.
+/// Run in addition to [`CASES`], where an API key has been created.
 pub(crate) const LIMITED_CASES: [Case; 1] = [Case {
     name: "key-limits",
     path: "/keyed/4711?expand=items",

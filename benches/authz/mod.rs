@@ -5,6 +5,7 @@
 mod api_keys;
 mod cases;
 mod cold_jwt;
+mod from_code;
 mod in_process;
 
 use anyhow::ensure;
@@ -47,6 +48,9 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     let issuer = Issuer::rsa("bench")?;
     for case in CASES.iter().filter(|case| is_selected(cases, case.name)) {
         settings.compare(case.name, &sides(case, &issuer, settings).await?, report).await?;
+    }
+    if is_selected(cases, from_code::NAME) {
+        from_code::measure(&issuer, settings, report).await?;
     }
     // As in a node, whose counters are real ones.
     tollgate_telemetry::metrics::install();
@@ -93,6 +97,7 @@ async fn sides(case: &Case, issuer: &Issuer, settings: &Settings) -> anyhow::Res
 
 fn names() -> impl Iterator<Item = &'static str> {
     CASES.iter().chain(&LIMITED_CASES).map(|case| case.name).chain([
+        from_code::NAME,
         in_process::NAME,
         cold_jwt::NAME,
         api_keys::NAME,

@@ -91,6 +91,12 @@ impl ConnectionPool {
         Ok(Self { senders, streams, method, request, _connections: connections })
     }
 
+    /// Sends this token with every call.
+    pub(crate) fn with_token(mut self, token: &str) -> anyhow::Result<Self> {
+        self.request.headers_mut().insert("authorization", format!("Bearer {token}").parse()?);
+        Ok(self)
+    }
+
     /// One call, outside of any measurement, and its whole answer.
     pub(crate) async fn call_once<M: Message + Default>(
         &self,

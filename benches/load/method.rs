@@ -4,6 +4,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitResponse;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Code;
 use prost::{DecodeError, Message};
 use tollgate_proto::authorization::{CheckResponse, HttpResponse};
+use tollgate_proto::v1::{AuthorizeResponse, AuthorizeVerdict};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Method {
@@ -22,6 +23,18 @@ pub(crate) const RLS: Method = Method {
 pub(crate) const CHECK: Method = Method {
     path: "/envoy.service.auth.v3.Authorization/Check",
     code: |message| Ok(code_of(&CheckResponse::decode(message)?)),
+};
+
+/// Authorization from a service's own code.
+pub(crate) const AUTHORIZE: Method = Method {
+    path: "/tollgate.v1.Authorization/Authorize",
+    code: |message| {
+        Ok(match AuthorizeResponse::decode(message)?.verdict() {
+            AuthorizeVerdict::Allowed => Code::Ok,
+            AuthorizeVerdict::Denied => Code::OverLimit,
+            _ => Code::Unknown,
+        })
+    },
 };
 
 /// Classifies a response as Envoy would: an allow is OK, a denial is over the limit, and an

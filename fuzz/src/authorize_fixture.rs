@@ -48,7 +48,11 @@ pub(crate) static EXT_AUTHZ: LazyLock<ExtAuthz> = LazyLock::new(|| {
 #[expect(clippy::expect_used, reason = "constant text; the first input of any corpus proves it")]
 fn authorizer() -> Authorizer {
     let config = Config::parse("authorization.yaml", ROUTES, Path::new("")).expect("routes");
-    let config = config.authorization;
+    authorizer_of(&config)
+}
+
+pub(crate) fn authorizer_of(config: &Config) -> Authorizer {
+    let config = &config.authorization;
     let providers = config.providers.iter().map(provider).collect();
     Authorizer::new(config.rules.clone(), providers, config.tolerated)
 }

@@ -6,6 +6,7 @@
 
 mod authorize;
 mod authorize_fixture;
+mod authorize_json;
 mod body;
 mod config;
 mod diagnostics;
@@ -32,6 +33,7 @@ mod xfcc;
 mod yaml;
 
 pub use authorize::authorize;
+pub use authorize_json::authorize_json;
 pub use body::body;
 pub use config::config;
 pub use edge::edge;
@@ -54,7 +56,7 @@ pub use xfcc::xfcc;
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.
-pub const TARGETS: [(&str, Target); 20] = [
+pub const TARGETS: [(&str, Target); 21] = [
     ("rls", rls),
     ("json", json),
     ("ratelimit", ratelimit),
@@ -75,4 +77,5 @@ pub const TARGETS: [(&str, Target); 20] = [
     ("upstream_response", upstream_response),
     ("usage", usage),
     ("link", link),
+    ("authorize_json", authorize_json),
 ];

@@ -66,7 +66,7 @@ fn with_reservation(body: &[u8], newest: &str) -> Vec<u8> {
     }
 }
 
-fn parse_response(response: FullResponse) -> Value {
+pub(crate) fn parse_response(response: FullResponse) -> Value {
     let (head, body) = response.into_parts();
     let body = poll_once(body.collect()).and_then(Result::ok);
     let body = body.map(|body| body.to_bytes()).unwrap_or_default();

@@ -13,6 +13,7 @@ deployments:
   edge: "[standalone edge](../edge.md#standalone-edge)"
   envoy: "[Envoy's ext_authz](../proxies.md#envoy-ext_authz)"
   agent: "[agent](../leases.md#the-agent) with forward auth"
+  authorize: "[`Authorize`](../from-code.md)"
   api: "[decision API](../api.md)"
 
 features:
@@ -28,10 +29,6 @@ features:
       api: &skipped {text: "no"}
   - id: atomic
     title: several limits, of which a denial spends none
-  - id: atomic_tiers
-    title: the caller's tier for several limits at once
-    except:
-      api: {text: only from the client's record}
   - id: credits
     title: "[credits and usage history](../quotas.md)"
   - id: spellings
@@ -80,6 +77,12 @@ features:
     except:
       agent: *skipped
       api: &committed {text: the caller commits it}
+  - id: empty_failures
+    title: the status 200 counts if a failure follows it before any output
+    except:
+      agent: *skipped
+      authorize: {text: as 500, expect: {fixed: 5, by_status: 1, by_member: 0, by_header: 7, by_tokens: 0}}
+      api: *committed
   - id: refunds
     title: no fixed cost on the bill if no upstream is reached; Envoy needs those filters
     except:
@@ -88,26 +91,30 @@ features:
   - id: prompts
     title: the tokens of a stream that is stopped, or left before its usage
     except:
-      envoy: {text: at least the estimate, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100}}
+      envoy: &at_least {text: at least the estimate, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100}}
       agent: *skipped
+      authorize: {<<: *at_least, text: "the reported usage, or else the estimate"}
       api: *committed
   - id: unanswered
     title: only the prompt's tokens if the client leaves before the response
     except:
-      envoy: {text: the estimate, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 50, by_tokens: 100}}
+      envoy: &estimates {text: the estimate, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 50, by_tokens: 100}}
       agent: *skipped
+      authorize: *estimates
       api: *committed
   - id: missing_usage
     title: the prompt's tokens if a response reports none
     except:
       envoy: {text: only the output or the estimate, expect: {by_tokens: 150}}
       agent: *skipped
+      authorize: &estimate {text: the estimate, expect: {by_tokens: 100}}
       api: *committed
   - id: background
     title: a background response costs its output cap, or is refused
     except:
-      envoy: {text: the estimate, expect: {by_tokens: 100}}
+      envoy: *estimate
       agent: *skipped
+      authorize: *estimate
       api: *committed
   - id: dead_holders
     title: the estimate is charged if the proxy dies
@@ -124,25 +131,35 @@ features:
     title: "[resolving](../routes.md#path-normalization) `..` and `//` in paths"
     except:
       envoy: {text: 400 without `normalize_path` and `merge_slashes`, expect: {status: 400}}
-      agent: {text: "400", expect: {status: 400}}
+      agent: &invalid {text: "400", expect: {status: 400}}
+      authorize: *invalid
       api: *skipped
   - id: wrong_method
     title: 405 if a path has routes only for other methods
     except:
       envoy: &not_found {text: "404", expect: {status: 404}}
       agent: *not_found
+      authorize: *not_found
       api: *skipped
   - id: edge_replies
     title: CORS, `max_body_size` and [composed routes](../compose.md)
     except:
       envoy: *skipped
       agent: *skipped
+      authorize: *skipped
       api: *skipped
   - id: forwarding
     title: forwarding allowed requests
     observations: [forwarded]
     except:
       agent: {text: by your proxy}
+      authorize: {text: your handler runs}
+      api: *skipped
+  - id: identity_headers
+    title: identity headers for the upstream
+    observations: [upstream]
+    except:
+      authorize: {text: a typed identity}
       api: *skipped
   - id: access_log
     title: access log with the client, key, tier and reason
@@ -150,6 +167,7 @@ features:
     except:
       envoy: *skipped
       agent: *skipped
+      authorize: *skipped
       api: *skipped
   - id: calls
     title: "[reservations](../api.md#reservations) and [idempotency keys](../api.md#retries-and-deadlines)"

@@ -1,12 +1,23 @@
-//! Tells operators about the providers and what routes require of them.
+//! Describes the providers, and what routes require of a request.
 
-use super::{Authorizer, Provider, RouteAccess};
-use crate::Requirement;
+use super::{Authorizer, Provider, Route, RouteAccess, Rule};
+use crate::{RequestPart, Requirement};
 
 impl Authorizer {
     /// All providers.
     pub fn providers(&self) -> &[Provider] {
         &self.providers
+    }
+
+    /// The rule of the route of this name.
+    pub fn rule(&self, route: &str) -> Option<&Rule> {
+        self.table.by_id.get(route).map(|route| &*route.rule)
+    }
+
+    /// Whether the client's address selects any route, or any route's rules read it.
+    pub fn reads_address(&self) -> bool {
+        let reads = |it: &Route| !it.matcher.sources.is_empty() || it.reads(RequestPart::Address);
+        self.table.by_index.iter().any(|route| reads(route))
     }
 
     /// The credentials that a route requires: `none`, `deny`, or providers, as in `keys or users`.

@@ -42,6 +42,11 @@ impl Policy {
         (*selection != Selection::All).then(|| selection.names())
     }
 
+    /// Whether the expression reads this variable.
+    pub(crate) fn reads(&self, variable: &str) -> bool {
+        self.bound.variables.contains(variable)
+    }
+
     /// The parts of a request that this expression alone names.
     pub(crate) fn terms(&self) -> &Terms {
         self.terms.get_or_init(|| Box::new(Terms::new([self].into_iter())))

@@ -25,6 +25,7 @@ impl<'a> Field<'a> {
     }
 
     /// A string whose bytes are all that is needed, which is quicker to check.
+    #[cfg(feature = "envoy")]
     #[inline]
     pub(crate) fn utf8(self) -> Option<&'a [u8]> {
         self.bytes().filter(|bytes| bytes.is_ascii() || str::from_utf8(bytes).is_ok())

@@ -9,7 +9,9 @@
 mod decode;
 mod encode;
 
-pub(crate) use self::decode::{Field, for_each_field, set_once, string_pair};
+#[cfg(feature = "envoy")]
+pub(crate) use self::decode::Field;
+pub(crate) use self::decode::{for_each_field, set_once, string_pair};
 pub use self::encode::Encoder;
 
 const VARINT: u64 = 0;

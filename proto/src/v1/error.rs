@@ -102,6 +102,15 @@ pub enum FieldErrorKind {
     /// A text or number of the wrong form, with the right one.
     #[error("invalid value: expected {0}")]
     Expected(&'static str),
+    /// A name that means nothing here, with the names that do.
+    #[error("unknown name `{0}`: expected {1}")]
+    UnknownName(String, &'static str),
+    /// A part of the request is absent, and no route is named.
+    #[error("a value is required unless `route` names the route")]
+    NeededForRouting,
+    /// A part of the request is absent, and a rule reads it.
+    #[error("a value is required, because a route, policy or limit reads it")]
+    NeededByRule,
     /// A named limit counts by a key that the request has no value for.
     #[error("missing value for `{0}`, which is in the limit's `by` list")]
     KeyMissing(String),
@@ -126,6 +135,11 @@ impl FieldErrorKind {
     /// Attaches the field's path.
     pub fn at(self, field: impl Into<String>) -> FieldError {
         FieldError { field: field.into(), fault: self }
+    }
+
+    /// An unknown name, which is the caller's text.
+    pub fn unknown_name(name: &str, expected: &'static str) -> Self {
+        Self::UnknownName(sanitize(name), expected)
     }
 
     pub(super) fn key_missing(key: &str) -> Self {

@@ -20,7 +20,7 @@ pub use read::{
     reservation, timeout,
 };
 pub use view::{CheckView, encode_stream_response};
-pub use write::{batch_error, counted_limit, response, statuses};
+pub use write::{batch_error, counted_limit, response, status, statuses};
 
 #[expect(missing_docs, clippy::too_many_lines, reason = "the .proto files hold the words")]
 mod generated {

@@ -46,7 +46,8 @@ pub fn batch_error(error: CheckError) -> CheckResult {
     CheckResult { outcome: Some(Outcome::Error(error)) }
 }
 
-fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
+/// Converts one status; `inline` is the name of a limit that has none.
+pub fn status(status: &Status<'_>, inline: &str) -> LimitStatus {
     let (remaining, remaining_64) = split(status.available);
     LimitStatus {
         verdict: verdict(status.code).into(),

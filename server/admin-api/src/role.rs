@@ -54,18 +54,20 @@ tollgate_core::named_enum! {
         Agent = "agent",
         /// Name the tier whose quota applies to a named limit.
         Tiers = "tiers",
+        /// Call `Authorize`: describe a request, and get its verdict and identity.
+        Authorize = "authorize",
     }
 }
 
 impl Permission {
-    const fn bit(self) -> u8 {
+    const fn bit(self) -> u16 {
         1 << self as u8
     }
 }
 
 /// A set of permissions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PermissionSet(u8);
+pub struct PermissionSet(u16);
 
 impl PermissionSet {
     /// The empty set.
@@ -120,7 +122,7 @@ mod tests {
 
     #[test]
     fn set_holds_exactly_its_members() {
-        for bits in 0_u8..16 {
+        for bits in 0_u16..16 {
             let chosen = Permission::ALL.into_iter().filter(|one| bits & one.bit() != 0);
             let set: PermissionSet = chosen.clone().collect();
             assert!(set.iter().eq(chosen), "{set:?}");

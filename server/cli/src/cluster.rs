@@ -205,7 +205,10 @@ impl ClusterArgs {
                 self.confirm(&changed, if dry_run { "Would remove" } else { "Removed" }, &what)?;
             }
             ClusterCommand::Transfer { group, name, dry_run } => {
-                let change = ClusterRequest::Transfer { group: *group, to: name.clone() };
+                let change = ClusterRequest::Transfer(op::LeadershipTransfer {
+                    group: *group,
+                    to: name.clone(),
+                });
                 let what = format!("leadership of Raft group {group} to member {name}");
                 self.change(change, *dry_run, ["Transferred", "Would transfer"], &what)?;
             }

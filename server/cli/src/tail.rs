@@ -23,8 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_ROWS: u16 = 500;
 
 /// The values of `--api`. Nodes know `decision_api` as `native`.
-const APIS: [&str; 7] =
-    ["rls", "json", "decision_api", "native", "ext_authz", "forward_auth", "edge"];
+const APIS: [&str; 8] =
+    ["rls", "json", "decision_api", "native", "ext_authz", "forward_auth", "edge", "authorize"];
 
 const AFTER_HELP: &str = "\
 A busy node sends a sample: per API and second, up to 16 allowed decisions and
@@ -49,7 +49,7 @@ pub(super) struct TailArgs {
     #[arg(value_parser = ["allow", "deny", "shadow", "error"], hide_possible_values = true)]
     verdict: Vec<String>,
     /// Only these APIs: `rls`, `json`, `decision_api` (or `native`), `ext_authz`, `forward_auth`,
-    /// `edge`
+    /// `edge`, `authorize`
     #[arg(long, value_name = "LIST", value_delimiter = ',', hide_possible_values = true)]
     #[arg(value_parser = APIS)]
     api: Vec<String>,

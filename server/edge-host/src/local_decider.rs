@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
     AuthRequest, AuthVerdict, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY,
@@ -241,8 +240,7 @@ fn grpc_message(denied: &Denial) -> HeaderValue {
 
 /// Percent-encodes a message for `grpc-message`, as the gRPC protocol requires.
 pub(super) fn encode_grpc_message(message: &str) -> Option<HeaderValue> {
-    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
-    utf8_percent_encode(message, ESCAPED).to_string().try_into().ok()
+    tollgate_service::authorize::encode_grpc_message(message).try_into().ok()
 }
 
 /// Builds the response for a denial, with further headers. gRPC clients get a 200 with the status

@@ -48,6 +48,8 @@ pub(crate) enum DelayPolicy {
     WithinDeadline,
     /// For the client itself, or a proxy that fails closed: the full delay.
     Full,
+    /// For callers that try another node if a response is late: a tenth of the full delay.
+    Brief,
 }
 
 /// A pending response delay.
@@ -122,6 +124,9 @@ impl KeyThrottle {
         let duration = match policy {
             DelayPolicy::WithinDeadline => (deadline?.since(now) / 4).min(DELAY_MAX),
             DelayPolicy::Full => DELAY_MAX,
+            DelayPolicy::Brief => {
+                deadline.map_or(DELAY_MAX, |end| end.since(now) / 4).min(DELAY_MAX / 10)
+            }
         };
         let permit = Arc::clone(&self.permits).try_acquire_owned().ok()?;
         Some(Delay { duration, _permit: permit })

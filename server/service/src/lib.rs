@@ -3,6 +3,7 @@
 pub mod agent;
 mod agent_census;
 pub mod authorize;
+pub mod authorize_api;
 pub mod backlog;
 mod call_info;
 pub mod codes;

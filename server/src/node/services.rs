@@ -11,6 +11,7 @@ use tollgate_registry::access::AccessControl;
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_service::authorize::{AuthzService, HttpAuthz};
+use tollgate_service::authorize_api::AuthorizeApi;
 use tollgate_service::decide::Decider;
 use tollgate_service::decision_api::{self, DecisionApi, LeaseService};
 use tollgate_service::edge_control;
@@ -40,6 +41,7 @@ pub(super) fn decide_http(
     registry: Arc<Registry>,
 ) -> DecideHttp {
     let (statistics, clock) = (decider.statistics(), decider.clock());
+    let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
     let authorize =
         AuthzService::new(Arc::clone(decider), Api::ForwardAuth).with_registry(registry);
     let gate = (!config.listeners.http_anonymous).then(|| decision_api.gate(Arc::default()));
@@ -49,6 +51,7 @@ pub(super) fn decide_http(
         stopwatch: statistics.json.stopwatch(Arc::clone(clock)),
         decision_api: DecisionApiHttp::new(
             decision_api,
+            authorize_api,
             statistics.decision_api.stopwatch(Arc::clone(clock)),
         ),
         state,
@@ -85,8 +88,17 @@ pub(super) fn decide(
     let edge_tokens = secrets.filter_map(|secret| edge_control::edge_token(secret.as_bytes()));
     let gate =
         (!config.listeners.decide_anonymous).then(|| decision_api.gate(edge_tokens.collect()));
-    let services =
-        Services { rate_limit, authorization, decision_api, leases, registry, edges, health };
+    let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
+    let services = Services {
+        rate_limit,
+        authorize_api,
+        authorization,
+        decision_api,
+        leases,
+        registry,
+        edges,
+        health,
+    };
     let (statistics, clock) = (Arc::clone(decider.statistics()), Arc::clone(decider.clock()));
     move |_| {
         let stopwatches = Stopwatches {

@@ -44,7 +44,7 @@ steps:
   # The upstream fails before any output.
   - {bill: /flat, model: "${it}", each: ["500", reset], expect: {fixed: 5}}
   - {bill: /priced, model: "500", needs: ends, expect: {fixed: 5, by_status: 1, by_member: 0, by_header: 7, by_tokens: 0, settled: "*upstream_error"}}
-  - {bill: /priced, model: "${it}", each: [error, headers], needs: ends, expect: {fixed: 5, by_status: 10, by_member: 0, by_header: 7, by_tokens: 0}}
+  - {bill: /priced, model: "${it}", each: [error, headers], needs: empty_failures, expect: {fixed: 5, by_status: 10, by_member: 0, by_header: 7, by_tokens: 0}}
   - {bill: /priced, model: reset, needs: ends, expect: {fixed: 5, by_status: 1, by_member: 0, by_header: 0, by_tokens: 0}}
   - {bill: /late-priced, model: hang, needs: ends, expect: {fixed: 5, by_status: 2, by_member: 0, by_header: 0, by_tokens: 0}}
   # The client leaves, or the stream breaks after output.

@@ -1,5 +1,4 @@
 # A denial also spends nothing of a token bucket that callers of two tiers share.
-needs: atomic_tiers
 config:
   limits:
     org: {by: ["claim:org"], rate: 100/365d}

@@ -134,7 +134,8 @@ async fn http_listener_conforms_to_openapi() -> anyhow::Result<()> {
     let name = "admin::schemathesis::http_listener_conforms_to_openapi";
     let Some(python) = python::or_skip(name, "schemathesis") else { return Ok(()) };
     let node = Tollgate::builder().sections(LIMITS).start().await?;
-    let permissions = ["inline_limits", "refund", "reset"].map(|one| ["--permission", one]);
+    let permissions =
+        ["inline_limits", "refund", "reset", "authorize"].map(|one| ["--permission", one]);
     let all = [&["--role", "caller"], permissions.as_flattened()].concat();
     let all = token(&node, &all)?;
     for token in [None, Some(&*all)] {

@@ -12,6 +12,7 @@ mod combined;
 pub(crate) mod ext_authz;
 pub(crate) mod fixture;
 mod forward_auth;
+mod from_code;
 mod honest_callers;
 mod identity_headers;
 mod introspection;

@@ -24,7 +24,9 @@ async fn printed_commands_lead_to_429() -> anyhow::Result<()> {
         return Ok(());
     }
     let upstream = Upstream::start().await?;
-    for arguments in [&format!("--upstream http://{}", upstream.address()), "proxy", "api"] {
+    for arguments in
+        [&format!("--upstream http://{}", upstream.address()), "proxy", "service", "api"]
+    {
         follow(arguments).await.with_context(|| format!("tollgate init {arguments}"))?;
     }
     ensure!(upstream.received() == 5);

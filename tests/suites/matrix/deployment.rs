@@ -33,7 +33,8 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// In each process's file, the shared sections follow this line.
 const MARKER: &str = "# scenarios\n";
 
-const PERMISSIONS: &str = "permissions: [agent, edge, refund, reset, inline_limits, tiers]";
+const PERMISSIONS: &str =
+    "permissions: [agent, edge, refund, reset, inline_limits, tiers, authorize]";
 const EDGE_KEYS: &str = "trusted_proxies: [127.0.0.1], access_log: stdout";
 
 /// No scenario loses a leader, so a busy machine should cause no election.
@@ -53,6 +54,8 @@ pub(super) enum Kind {
     Envoy,
     /// Forward auth at the agent of a cluster.
     Agent,
+    /// A service that calls `Authorize` at a cluster, each time at two members.
+    Authorize,
     /// A single node's decision API, called with the values of each request.
     Api,
 }
@@ -131,7 +134,7 @@ impl Deployment {
         let nodes = self.nodes.grpc_addresses();
         let sections = self.front_sections();
         Ok(match self.kind {
-            Kind::Node | Kind::Cluster | Kind::Api => Front::None,
+            Kind::Node | Kind::Cluster | Kind::Authorize | Kind::Api => Front::None,
             Kind::Edge => {
                 let file = format!(
                     "listeners:\n  admin: {{address: '127.0.0.1:0'}}\n  \

@@ -14,6 +14,7 @@ use tollgate_tests::wait::{self, Probe};
 
 use super::deployment::{Deployment, Kind, TIMEOUT};
 use super::request::PreparedRequest;
+use super::service::ServiceCall;
 use crate::holds::model::Model;
 use crate::holds::proxies::recipe;
 use crate::yaml;
@@ -94,6 +95,38 @@ impl ModelServers {
 }
 
 impl Ending {
+    /// Calls `Authorize` for the request.
+    pub(super) async fn authorize(
+        &self,
+        deployment: &Deployment,
+        turn: usize,
+    ) -> anyhow::Result<ServiceCall> {
+        let claims = json!({"sub": CLIENT, "azp": CLIENT});
+        let request = json!({"request": self.path, "jwt": claims, "headers": self.headers});
+        let request = serde_json::from_value(request)?;
+        PreparedRequest::new(&request, deployment, &Value::Null)?.authorize(deployment, turn).await
+    }
+
+    /// The report of a service whose handler behaves as the model does.
+    pub(super) fn report(&self) -> Value {
+        let cost = json!({"header:x-cost": "7"});
+        let has_deadline = self.headers.contains_key("grpc-timeout");
+        match (&*self.model, &self.then) {
+            _ if self.path.starts_with("/gone") => json!({"end": "not_started"}),
+            ("json", _) | (_, Then::Reload(_)) => {
+                let values = json!({"header:x-cost": "7", "body:/usage/completion_tokens": "20"});
+                json!({"usage": {"input": 10, "output": 20}, "values": values})
+            }
+            ("hang", _) if self.until.is_some() || has_deadline => json!({"end": "cancelled"}),
+            ("hang", _) => json!({"end": "failed", "status": 504}),
+            ("reset", _) => json!({"end": "failed"}),
+            ("error" | "headers", _) => json!({"end": "failed", "values": cost}),
+            ("cut", _) => json!({"end": "failed", "status": 200, "values": cost}),
+            ("wait" | "finish", _) => json!({"end": "cancelled", "status": 200, "values": cost}),
+            (status, _) => json!({"status": status.parse().unwrap_or(200), "values": cost}),
+        }
+    }
+
     /// Sends the request and reads its response. Returns the connection, if a proxy forwards it.
     pub(super) async fn send(
         &self,

@@ -10,6 +10,7 @@ mod ending;
 mod request;
 mod runner;
 mod scenario;
+mod service;
 
 use anyhow::ensure;
 use tollgate_tests::envoy::binary_or_skip;
@@ -74,4 +75,9 @@ async fn agent_passes_every_scenario() -> anyhow::Result<()> {
 #[tokio::test]
 async fn decision_api_passes_every_scenario() -> anyhow::Result<()> {
     run(Kind::Api).await
+}
+
+#[tokio::test]
+async fn authorize_passes_every_scenario() -> anyhow::Result<()> {
+    run(Kind::Authorize).await
 }

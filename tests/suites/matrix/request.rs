@@ -10,6 +10,7 @@ use tollgate_tests::http::{self, HttpResponse};
 
 use super::deployment::{Deployment, Kind};
 use super::scenario::{Request, merge};
+use super::service::ServiceCall;
 
 const DEFAULT_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
@@ -84,7 +85,30 @@ impl<'a> PreparedRequest<'a> {
         Ok(explained)
     }
 
+    /// Calls `Authorize`, with the members of the body as its values.
+    pub(super) async fn authorize(
+        &self,
+        deployment: &Deployment,
+        turn: usize,
+    ) -> anyhow::Result<ServiceCall> {
+        let Self { target, method, host, from, .. } = self;
+        let body: Map<_, _> = serde_json::from_str(&self.body).unwrap_or_default();
+        let values: Value =
+            body.into_iter().map(|(name, it)| (format!("body:/{name}"), it)).collect();
+        let request = json!({
+            "method": method, "scheme": "http", "host": host, "path": target, "ip": from,
+            "headers": Value::from_iter(self.headers.clone()), "values": values,
+        });
+        let members = [turn, turn + 1].map(|turn| deployment.api_addresses(turn).http);
+        ServiceCall::authorize(members, request, turn).await
+    }
+
     pub(super) async fn send(&self, deployment: &Deployment, turn: usize) -> anyhow::Result<Value> {
+        if deployment.kind == Kind::Authorize {
+            let call = self.authorize(deployment, turn).await?;
+            call.end(deployment.api_addresses(turn + 2).http, json!({})).await?;
+            return Ok(observe(&call.response()?));
+        }
         if deployment.kind == Kind::Api {
             let check = self.to_check(&deployment.config)?;
             return call(deployment.api_addresses(turn).http, "check", check.to_string()).await;
@@ -118,24 +142,22 @@ impl<'a> PreparedRequest<'a> {
     fn to_check(&self, config: &Value) -> anyhow::Result<Value> {
         let id = self.target.split(['/', '?']).nth(1).unwrap_or_default();
         let uses = config["routes"][id]["limits"].as_array().context("the route has no limits")?;
-        let mut descriptors = Vec::new();
+        let mut limits = Vec::new();
         for entry in uses {
             let name = entry.get("name").unwrap_or(entry).as_str().context("no name")?;
             let hits = entry["cost"].as_u64().unwrap_or(1);
             let by = config["limits"][name]["by"].as_array().into_iter().flatten();
             let by = by.filter_map(Value::as_str);
+            let values: Map<_, _> = by.map(|key| (key.into(), self.values[key].clone())).collect();
+            let tier = self.values["tier"].as_str().unwrap_or_default();
+            let mut limit = json!({"name": name, "values": values, "tier": tier});
             if uses.len() == 1 {
-                let values: Map<_, _> =
-                    by.map(|key| (key.into(), self.values[key].clone())).collect();
-                let tier = self.values["tier"].as_str().unwrap_or_default();
-                let limit = json!({"name": name, "values": values, "tier": tier});
                 return Ok(json!({"subject": {"limit": limit}, "hits": hits}));
             }
-            let mut entries = vec![json!({"key": "limit", "value": name})];
-            entries.extend(by.map(|key| json!({"key": key, "value": self.values[key]})));
-            descriptors.push(json!({"entries": entries, "hits": hits}));
+            limit["hits"] = hits.into();
+            limits.push(limit);
         }
-        Ok(json!({"subject": {"descriptors": {"domain": "tollgate", "descriptors": descriptors}}}))
+        Ok(json!({"subject": {"limits": limits}}))
     }
 }
 

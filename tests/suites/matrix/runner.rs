@@ -168,29 +168,13 @@ impl<'a> Runner<'a> {
     async fn ending(&mut self, ending: &Ending, mut expected: Value) -> anyhow::Result<()> {
         let turn = self.deployment.next_turn();
         let request_id = format!("ending-{turn}-id");
-        let stream = ending.send(self.deployment, turn, &request_id).await?;
-        let mut bound = TIMEOUT;
-        match &ending.then {
-            Then::Leave => drop(stream),
-            Then::LeaveAndFinish => {
-                drop(stream);
-                if self.deployment.kind != Kind::Envoy {
-                    self.deployment.models.model.finish();
-                }
-            }
-            Then::Reload(patch) => {
-                self.reload(patch).await?;
-                self.deployment.models.model.finish();
-                ending::read_until(&mut stream.context("no stream")?, None).await?;
-            }
-            Then::KillProxy => {
-                let step = self.step;
-                self.compare_access_log().await?;
-                self.step = step;
-                self.deployment.kill_proxy(turn).await?;
-                bound += HOLD_TERM + TIMEOUT;
-            }
+        if self.deployment.kind == Kind::Authorize {
+            self.end_in_service(ending, turn).await?;
+        } else {
+            self.end_at_proxy(ending, turn, &request_id).await?;
         }
+        let expires = matches!(ending.then, Then::KillProxy);
+        let bound = if expires { HOLD_TERM + 2 * TIMEOUT } else { TIMEOUT };
         let settled = expected["settled"].take();
         if !settled.is_null() && !self.differences.lacks(self.deployment.kind, "log") {
             let fields = json!({"settled": settled});
@@ -209,6 +193,41 @@ impl<'a> Runner<'a> {
             }
         };
         wait::until("the charges", bound, charged).await
+    }
+
+    async fn end_in_service(&mut self, ending: &Ending, turn: usize) -> anyhow::Result<()> {
+        let call = ending.authorize(self.deployment, turn).await?;
+        match &ending.then {
+            Then::KillProxy => return Ok(()),
+            Then::Reload(patch) => self.reload(patch).await?,
+            Then::Leave | Then::LeaveAndFinish => {}
+        }
+        call.end(self.deployment.api_addresses(turn + 2).http, ending.report()).await
+    }
+
+    async fn end_at_proxy(&mut self, ending: &Ending, turn: usize, id: &str) -> anyhow::Result<()> {
+        let stream = ending.send(self.deployment, turn, id).await?;
+        match &ending.then {
+            Then::Leave => drop(stream),
+            Then::LeaveAndFinish => {
+                drop(stream);
+                if self.deployment.kind != Kind::Envoy {
+                    self.deployment.models.model.finish();
+                }
+            }
+            Then::Reload(patch) => {
+                self.reload(patch).await?;
+                self.deployment.models.model.finish();
+                ending::read_until(&mut stream.context("no stream")?, None).await?;
+            }
+            Then::KillProxy => {
+                let step = self.step;
+                self.compare_access_log().await?;
+                self.step = step;
+                self.deployment.kill_proxy(turn).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends concurrent calls. Returns the last response, and under `statuses` the count of each.

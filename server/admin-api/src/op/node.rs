@@ -13,7 +13,8 @@ const NO_CLUSTER: ErrorDoc = (404, "`no_cluster`: the node is not in a cluster."
 const UNSAFE: ErrorDoc = (409, "`conflict`: the change is invalid or unsafe in the current state.");
 const NO_STREAM: ErrorDoc = (503, "`too_many_streams`: the node already serves 32 streams.");
 const CURSOR: Kind = Kind::Pattern("^([0-9a-f]{1,16}-[0-9a-f]{1,16}(\\.|$)){0,32}$");
-const APIS: Kind = Kind::AnyOf(&["rls", "json", "native", "ext_authz", "forward_auth", "edge"]);
+const APIS: Kind =
+    Kind::AnyOf(&["rls", "json", "native", "ext_authz", "forward_auth", "edge", "authorize"]);
 
 /// A filter's text. A label has no more bytes.
 const FILTER: Param = Param::new(Kind::Short(256));
@@ -137,13 +138,19 @@ pub enum ClusterRequest {
     /// the member stays in `members` until its replicas have moved.
     Remove(String),
     /// Transfers the leadership of a Raft group to a member.
-    Transfer {
-        /// The group's number. Group 0 stores the membership.
-        group: u32,
-        /// The member's name.
-        to: String,
-    },
+    Transfer(LeadershipTransfer),
     /// Writes the state of every group to this directory on the node's machine. The directory must
     /// be empty or not exist. Only over the admin socket.
     Snapshot(PathBuf),
+}
+
+/// A Raft group and its next leader.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LeadershipTransfer {
+    /// The group's number. Group 0 stores the membership.
+    pub group: u32,
+    /// The member's name.
+    pub to: String,
 }

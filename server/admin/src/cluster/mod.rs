@@ -75,7 +75,7 @@ pub(crate) async fn change(
             let after = format!("{after}{}", lost_replicas(&view, &name).unwrap_or_default());
             (ClusterChange::Remove(name.clone()), name, after)
         }
-        ClusterRequest::Transfer { group, to } => {
+        ClusterRequest::Transfer(op::LeadershipTransfer { group, to }) => {
             let after = format!("is the leader of Raft group {group}");
             (ClusterChange::Lead { group, name: to.clone() }, to, after)
         }

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
+use tollgate_service::authorize_api::json as authorize;
 use tollgate_service::decision_api::json::{PATHS, Verb, request, response};
 
 use super::operation::{Operation, STALE_TOKENS, Security, header, json_response};
@@ -10,7 +11,24 @@ use super::schemas::Schemas;
 const NEEDS_RESERVATION: &str = "`needs_reservation`: the subject has a concurrency limit.";
 
 pub(super) fn operations(schemas: &mut Schemas) -> Vec<Operation> {
-    PATHS.iter().map(|(path, verb)| build(schemas, path, *verb)).collect()
+    let mut all = Vec::from(PATHS.map(|(path, verb)| build(schemas, path, verb)));
+    all.extend(authorize::PATHS.map(|(path, verb)| build_authorize(schemas, path, verb)));
+    all
+}
+
+fn build_authorize(schemas: &mut Schemas, path: &str, verb: authorize::Verb) -> Operation {
+    use authorize::{Verb, request, response};
+
+    let (builder, who) = (OperationBuilder { path, schemas }, Security::Token);
+    let operation = match verb {
+        Verb::Authorize => {
+            builder.post::<request::Authorize, response::Authorize<'static>>("authorize", who)
+        }
+        Verb::Renew => builder.post::<request::Renew, response::Renew>("renewHolds", who),
+        Verb::Settle => builder.post::<request::Settle, response::Recorded>("settle", who),
+        Verb::Abandon => builder.post::<request::Abandon, response::Recorded>("abandon", who),
+    };
+    operation.error(403, "`not_a_proxy`: an agent's caller is not in `forward_auth.proxies`.")
 }
 
 fn build(schemas: &mut Schemas, path: &str, verb: Verb) -> Operation {

@@ -16,6 +16,11 @@ pub(super) const ADMIN: &str = "The admin API, on the `admin` listener and the a
 /// Details that do not fit an operation's summary, by operation ID.
 pub(super) const OPERATIONS: &[(&str, &str)] = &[
     (
+        "authorize",
+        "Requires the permission `authorize`. Every verdict is a 200, so a 401 is about the \
+         caller's own token, and never about the request's credential.",
+    ),
+    (
         "check",
         "A denial returns 429, with the decision in the body. While the cluster is \
          unavailable, the `on_unavailable` setting of the limits determines the response. \

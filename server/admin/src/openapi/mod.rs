@@ -8,6 +8,7 @@ mod admin;
 mod decisions;
 mod descriptions;
 mod explain;
+mod generators;
 mod operation;
 mod plain;
 mod schemas;

@@ -38,11 +38,12 @@ fn build(
     error_status: Option<u16>,
 ) -> Operation {
     let (kind, schema) = match path {
-        PATH => ("text/yaml", "object"),
-        _ => ("text/plain", "string"),
+        // Generated clients would parse an `object` as JSON.
+        PATH => ("text/yaml", json!({})),
+        _ => ("text/plain", json!({ "type": "string" })),
     };
     let text = |description: &str| {
-        let content = json!({ kind: { "schema": { "type": schema } } });
+        let content = json!({ kind: { "schema": schema } });
         json!({ "description": description, "content": content })
     };
     let mut responses = Map::from_iter([("200".to_owned(), text("Success."))]);

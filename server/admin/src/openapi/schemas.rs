@@ -7,6 +7,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use tollgate_config::KeyQuotaText;
 
+use super::generators;
+
 /// Collects what operations refer to.
 pub(super) struct Schemas {
     pub(super) request: SchemaGenerator,
@@ -60,7 +62,7 @@ impl Schemas {
         let mut all = self.request.take_definitions(true);
         for schema in all.values_mut() {
             if let Ok(schema) = <&mut Schema>::try_from(schema) {
-                RecursiveTransform(omit_unset_fields).transform(schema);
+                RecursiveTransform(generators::omit_unset_fields).transform(schema);
                 RecursiveTransform(describe_quotas).transform(schema);
             }
         }
@@ -70,28 +72,8 @@ impl Schemas {
                 RecursiveTransform(complete).transform(schema);
             }
         }
-        // oapi-codegen uses these names for its HTTP client and its operations' results.
-        for (name, schema) in &mut all {
-            if name == "Client" || name.ends_with("Response") {
-                schema["x-go-name"] = format!("{name}Body").into();
-            }
-        }
+        all.iter_mut().for_each(|(name, schema)| generators::adapt(name, schema));
         all
-    }
-}
-
-/// Keeps generated clients from sending a field that their caller did not set. openapi-typescript
-/// requires a field that has a `default`, and oapi-codegen sends null for a nullable one.
-fn omit_unset_fields(schema: &mut Schema) {
-    let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
-    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return };
-    for (name, property) in properties {
-        if let Value::Object(property) = property
-            && !required.contains(&json!(name))
-        {
-            property.retain(|keyword, _| keyword != "default");
-            property.insert("x-omitempty".to_owned(), true.into());
-        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tollgate_admin_api::op::endpoints;
+use tollgate_service::authorize_api::json as authorize;
 use tollgate_service::decision_api::json::PATHS;
 use tollgate_testing::generated::assert_current;
 
@@ -35,12 +36,16 @@ fn document_matches_the_routing_tables() {
         |path: &str| path.replace("KEY", "{key}").replace("ID", "{id}").replace("NAME", "{name}");
     let mut tables: BTreeSet<String> =
         endpoints().map(|verb| format!("{} {}", verb.method, open(verb.path))).collect();
+    tables.extend(authorize::PATHS.iter().map(|(path, _)| format!("POST {path}")));
     tables.extend(PATHS.iter().map(|(path, _)| format!("POST {path}")));
     tables.extend(plain::PLAIN.iter().map(|row| format!("GET {}", row.0)));
     let document = value();
     let found: BTreeSet<_> = operations(&document).into_iter().map(|(name, _)| name).collect();
     assert_eq!(found, tables);
-    assert_eq!(tables.len(), endpoints().count() + PATHS.len() + plain::PLAIN.len());
+    assert_eq!(
+        tables.len(),
+        endpoints().count() + PATHS.len() + authorize::PATHS.len() + plain::PLAIN.len()
+    );
 }
 
 #[test]

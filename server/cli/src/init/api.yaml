@@ -1,4 +1,5 @@
 # Tollgate as a rate limiter that your own code calls (docs/api.md).
+# To verify API keys too, start with `tollgate init service` instead.
 # Validate your edits with `tollgate check tollgate.yaml`.
 
 # With `anonymous: false`, every call needs a token. Add `tls` before you bind

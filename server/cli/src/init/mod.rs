@@ -28,7 +28,7 @@ first 429. All listeners bind to loopback. The edge uses port 8000, or 8080 if
 your API has that port. Callers of the gRPC and HTTP listeners need a token.
 
 It also creates the directory `.tollgate`, which git ignores. That holds the
-node's data, and for `edge` and `proxy` a random secret for hashing API keys.
+node's data, and except for `api` a random secret for hashing API keys.
 
 Nothing is overwritten. The command fails if `tollgate.yaml` exists, and keeps
 an existing secret.
@@ -37,6 +37,7 @@ Examples:
   tollgate init                      proxy to http://127.0.0.1:3000
   tollgate init edge --upstream https://api.example.com
   tollgate init proxy --dir gateway  decide for Envoy, nginx, Traefik, Caddy or HAProxy
+  tollgate init service              verify keys and apply plans from your own code
   tollgate init api                  check limits from your own code";
 
 const HELP_COMMAND: &str = "tollgate init --help";
@@ -51,7 +52,7 @@ const GITIGNORE: &str = "# Secrets and data of Tollgate. Do not commit them.\n*\
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct InitArgs {
-    /// How you will use Tollgate: `edge`, `proxy` or `api`
+    /// How you will use Tollgate: `edge`, `proxy`, `service` or `api`
     #[arg(value_enum, value_name = "USE", default_value = "edge")]
     template: Template,
     /// Directory to write to, created if needed [default: the working directory]

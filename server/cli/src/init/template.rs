@@ -36,6 +36,8 @@ pub(super) enum Template {
     Edge,
     /// Envoy, nginx, Traefik, Caddy or HAProxy calls Tollgate for each request
     Proxy,
+    /// Your service calls Tollgate to verify keys and apply plans
+    Service,
     /// Your own code calls the decision API
     Api,
 }
@@ -50,6 +52,7 @@ impl Template {
         match self {
             Self::Edge => edge_file(upstream),
             Self::Proxy => include_str!("proxy.yaml").to_owned(),
+            Self::Service => include_str!("service.yaml").to_owned(),
             Self::Api => include_str!("api.yaml").to_owned(),
         }
     }
@@ -82,6 +85,21 @@ Send six requests as your proxy would. Five get 200, and the sixth gets 429:
   done
 
 To connect Envoy, nginx, Traefik, Caddy or HAProxy: docs/proxies.md"#
+            ),
+            Self::Service => format!(
+                r#"{CREATE_KEY}
+
+Create a token for your service:
+{CREATE_TOKEN}
+
+Ask about six requests as your service would. Five get 200, and the sixth gets 429:
+  for i in 1 2 3 4 5 6; do
+    curl -s http://127.0.0.1:8080/v1/authorize -H "authorization: Bearer $TOKEN" \
+      -d '{{"route":"api","headers":{{"x-api-key":"'"$KEY"'"}}}}' \
+      | grep -o '"status":[0-9]*' | cut -d: -f2
+  done
+
+To call it from Python, TypeScript, Go or Rust: docs/from-code.md"#
             ),
             Self::Api => format!(
                 r#"In another terminal, create a token for your code:

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use tollgate_admin_api::role::Role;
+use tollgate_admin_api::role::{Permission, Role};
 use tollgate_admin_api::tokens::NAME_BYTES_MAX;
 use tollgate_runtime::files::open_regular;
 use tollgate_runtime::private_fs;
@@ -34,9 +34,10 @@ const FILE_BYTES_MAX: usize = TOKEN_SET_MAX * RECORD_BYTES_MAX;
 /// The suffix of the revocations file.
 const REVOKED_SUFFIX: &str = ".revoked";
 
-/// The suffix of the file of `billing` tokens. An earlier version would refuse to start if the main
-/// file had that role.
+/// The suffixes of the files of `billing` tokens, and of those with the permission `authorize`. An
+/// earlier version would refuse to start if a file that it reads had such a token.
 const BILLING_SUFFIX: &str = ".billing";
+const AUTHORIZE_SUFFIX: &str = ".authorize";
 
 /// The suffix of the list of IDs by which [`TokensFile::deleted`] finds missing tokens.
 const KNOWN_SUFFIX: &str = ".known";
@@ -79,8 +80,10 @@ impl TokensFile {
     pub(super) fn read(&self) -> Result<TokenSet, TokensFileError> {
         let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
         let mut tokens = read(&self.path, file_format::read_tokens)?.unwrap_or_default();
-        let billing = read(&with_suffix(&target, BILLING_SUFFIX), file_format::read_tokens)?;
-        tokens.extend(billing.unwrap_or_default());
+        for suffix in [BILLING_SUFFIX, AUTHORIZE_SUFFIX] {
+            let more = read(&with_suffix(&target, suffix), file_format::read_tokens)?;
+            tokens.extend(more.unwrap_or_default());
+        }
         let revoked = read(&with_suffix(&target, REVOKED_SUFFIX), file_format::read_revoked)?
             .unwrap_or_default();
         Ok(TokenSet { tokens, revoked })
@@ -110,10 +113,10 @@ impl TokensFile {
         }
         // After a crash or failure between the writes, the token is gone here and returns from any
         // other copy; the revocation was never acknowledged.
-        for (path, is_billing) in [(&target, false), (&with_suffix(&target, BILLING_SUFFIX), true)]
-        {
-            let part = tokens_of_file(&all, is_billing);
-            if !part.has_same_tokens(&tokens_of_file(&stored, is_billing)) {
+        for suffix in ["", BILLING_SUFFIX, AUTHORIZE_SUFFIX] {
+            let path = &with_suffix(&target, suffix);
+            let part = tokens_of_file(&all, suffix);
+            if !part.has_same_tokens(&tokens_of_file(&stored, suffix)) {
                 let text = file_format::encode_tokens(&part).map_err(io::Error::from);
                 text.and_then(|text| replace_atomically(path, &text)).map_err(unwritable)?;
             }
@@ -147,7 +150,7 @@ impl TokensFile {
         let path = with_suffix(&target, KNOWN_SUFFIX);
         let known = read(&path, file_format::read_known)?;
         let set = if is_needed.unwrap_or(known.is_some()) {
-            tokens_of_file(&self.read()?, false)
+            tokens_of_file(&self.read()?, "")
         } else {
             TokenSet::default()
         };
@@ -185,10 +188,14 @@ impl TokensFile {
     }
 }
 
-/// The tokens that belong in the file of `billing` tokens, or else in the main file.
-fn tokens_of_file(set: &TokenSet, is_billing: bool) -> TokenSet {
+/// The tokens that belong in the file with this suffix.
+fn tokens_of_file(set: &TokenSet, suffix: &str) -> TokenSet {
     let mut tokens = set.tokens.clone();
-    tokens.retain(|_, record| (record.role == Some(Role::Billing)) == is_billing);
+    tokens.retain(|_, record| match record.role {
+        _ if record.permissions.contains(Permission::Authorize) => suffix == AUTHORIZE_SUFFIX,
+        Some(Role::Billing) => suffix == BILLING_SUFFIX,
+        _ => suffix.is_empty(),
+    });
     TokenSet { tokens, ..TokenSet::default() }
 }
 

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
     AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ResponseCost, RouteLimit,
@@ -139,7 +140,13 @@ fn deny<'a>(
     HttpResponseView::Denied { code, message: kind.code(), status: denial.status(), headers, body }
 }
 
-pub(super) fn is_grpc(request: &AuthRequest<'_>) -> bool {
+/// A message as the value of `grpc-message`.
+pub fn encode_grpc_message(message: &str) -> String {
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(message, ESCAPED).to_string()
+}
+
+pub(crate) fn is_grpc(request: &AuthRequest<'_>) -> bool {
     request.headers.all("content-type").any(|kind| kind.starts_with(GRPC))
 }
 

@@ -9,7 +9,7 @@ use super::limit_result::retry_after;
 
 impl AuthzResult<'_> {
     /// The denial in its route's format, if that applies.
-    pub(super) fn format(
+    pub(crate) fn format(
         &self,
         request: &AuthRequest<'_>,
         denial: &Denial,

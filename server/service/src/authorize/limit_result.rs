@@ -10,6 +10,7 @@ use tollgate_core::decision::{Code, Decision};
 use tollgate_core::limit::{HeaderStyle, headers as names};
 use tollgate_core::time::Wall;
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
+use tollgate_proto::v1;
 
 use crate::decide::{DecideError, Receipt, Tightest};
 use crate::holds::Ticket;
@@ -44,6 +45,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) tightest: Option<Tightest>,
     /// The limits that the client must obey.
     pub(super) states: SmallVec<[LimitState<'a>; 3]>,
+    /// All limits that counted, if the caller gets them.
+    pub(super) statuses: Vec<v1::LimitStatus>,
     /// Time until each of them has a hit left.
     pub(super) wait: Duration,
     /// The time of the latest charge.
@@ -143,6 +146,19 @@ impl<'a> LimitResult<'a> {
         }
         let response = || first_over.map_or(first_held, Option::as_ref).cloned();
         self.denied = Retry::for_decision(decision).map(|retry| denial(retry, response()));
+    }
+
+    /// Adds the statuses of one set of limits. A limit that is in two sets shows its later state.
+    #[inline(never)]
+    pub(super) fn add_statuses<'l>(
+        &mut self,
+        limits: impl Iterator<Item = &'l RouteLimit>,
+        decision: &Decision<'_>,
+    ) {
+        for (limit, status) in limits.zip(&decision.statuses).filter(|it| it.1.current.is_some()) {
+            self.statuses.retain(|it| it.limit.as_ref().is_some_and(|it| it.name != *limit.name));
+            self.statuses.push(v1::status(status, &limit.name));
+        }
     }
 
     /// Keeps an earlier shadow limit that is over, unless this one is over too.

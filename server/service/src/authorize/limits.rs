@@ -10,7 +10,6 @@ use tollgate_auth::reasons;
 use tollgate_auth::{
     AuthRequest, AuthVerdict, Denial, DenialKind, Identity, LimitInput, RouteLimit,
 };
-use tollgate_core::bill::BillId;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
 use tollgate_core::limit::NAMED_DOMAIN;
@@ -25,9 +24,11 @@ use super::limit_result::{LimitDenial, LimitResult};
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::own_quotas;
 use super::preview::PreviewLog;
-use super::step::Step;
+use super::step::{Asker, Step};
 use crate::backlog::BillGuard;
-use crate::decide::{CallOptions, CheckResult, DecideError, Decider, Receipt, Tightest};
+use crate::decide::{
+    CallOptions, CheckResult, DecideError, Decider, HoldRequest, Receipt, Tightest,
+};
 use crate::snapshot::{ActiveConfig, Authorization};
 
 /// The limits that apply to one request.
@@ -43,8 +44,7 @@ pub(super) struct RequestLimits<'a> {
     pub(super) now: Wall,
     /// If present, nothing is spent and the counters are recorded here.
     pub(super) preview: Option<&'a PreviewLog>,
-    /// The ID that Envoy has chosen for the request's bill.
-    pub(super) bill: Option<&'a BillId>,
+    pub(super) asker: Asker<'a>,
 }
 
 /// One set of limits, and what a request does to it.
@@ -190,9 +190,13 @@ impl<'a> RequestLimits<'a> {
         let checked = match self.preview {
             None if matched.held == 0 => decider.check(active, &request, options).await,
             None => {
-                let ticket = &mut result.ticket;
-                out_of_line(|| matched.admit(decider, active, &request, &input, options, ticket))
-                    .await
+                let hold =
+                    HoldRequest { id: self.asker.hold(self.request), descriptors: matched.held };
+                let admitted = out_of_line(|| decider.admit(active, &request, hold, options)).await;
+                admitted.map(|(checked, id)| {
+                    result.ticket = id.map(|id| matched.ticket(id, &input));
+                    checked
+                })
             }
             Some(log) => {
                 previewed = descriptors.clone();
@@ -229,6 +233,9 @@ impl<'a> RequestLimits<'a> {
             (original.map_or("", |it| &*it.name), limit)
         };
         result.add(matched.applied.iter().map(name), &checked.decision, denial);
+        if let Asker::Code(_) = self.asker {
+            result.add_statuses(applied(), &checked.decision);
+        }
         result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
     }
 
@@ -249,6 +256,11 @@ impl<'a> RequestLimits<'a> {
         options: &mut CallOptions,
     ) -> Option<BillGuard> {
         let is_billed = |it: &AppliedLimit<'_>| it.limit.is_billed() && it.limit.hold.is_none();
+        if let (Asker::Code(ids), 1..) = (self.asker, matched.held) {
+            // Voiding the bill refuses an admission that arrives after its call was abandoned.
+            options.bill = ids.map(|ids| ids.bill);
+            options.wants_receipt = true;
+        }
         if step != Step::Route
             || !self.active.has_long_term
             || self.preview.is_some()
@@ -256,12 +268,18 @@ impl<'a> RequestLimits<'a> {
         {
             return None;
         }
-        options.bill = self.request.context_value(BILL_KEY).and_then(tag_codec::parse_bill);
-        // Only a standalone edge knows whether another of its attempts has succeeded.
+        let envoys_id;
+        (options.bill, envoys_id) = match self.asker {
+            Asker::Code(ids) => (ids.map(|ids| ids.bill), None),
+            Asker::Proxy(id) => {
+                (self.request.context_value(BILL_KEY).and_then(tag_codec::parse_bill), id)
+            }
+        };
+        // Only the sender of a tag knows whether another of its attempts has succeeded.
         if options.bill.is_some() || options.decision.is_some() {
             return None;
         }
-        let guard = self.decider.backlog().open_bill(self.bill.copied());
+        let guard = self.decider.backlog().open_bill(envoys_id.copied());
         options.bill = Some(guard.tag());
         Some(guard)
     }
@@ -275,7 +293,7 @@ impl<'a> RequestLimits<'a> {
             is_route: true,
             wait_max: if may_wait { Duration::MAX } else { Duration::ZERO },
             wants_receipt,
-            decision: step.tag(self.request),
+            decision: self.asker.tag(step, self.request),
             tier: identity.tier.as_deref().filter(|_| self.active.has_long_term).map(Arc::from),
             ..CallOptions::default()
         }

@@ -3,12 +3,11 @@
 use std::borrow::Cow;
 
 use smallvec::SmallVec;
-use tollgate_auth::{Denial, Identity, LimitInput, REPORTS_END_KEY, RouteLimit, Uncounted};
-use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
+use tollgate_auth::{Denial, Identity, LimitInput, RouteLimit, Uncounted};
+use tollgate_core::descriptor::{Charge, Descriptor, Entry};
+use tollgate_core::key::ReservationId;
 
-use crate::decide::{CallOptions, CheckResult, DecideError, Decider, HoldRequest};
 use crate::holds::Ticket;
-use crate::snapshot::ActiveConfig;
 
 /// The limits that apply to one request, with its values for their keys.
 pub(super) struct MatchedLimits<'a> {
@@ -52,22 +51,10 @@ impl<'a> MatchedLimits<'a> {
         Ok(Self { applied, held, values })
     }
 
-    /// Admits a request that holds some of the limits, and issues the ticket for its holds.
-    pub(super) async fn admit<'r>(
-        &self,
-        decider: &Decider,
-        active: &'r ActiveConfig,
-        request: &Request<'r>,
-        input: &LimitInput<'_>,
-        options: CallOptions,
-        ticket: &mut Option<Box<Ticket>>,
-    ) -> Result<CheckResult<'r>, DecideError> {
-        let id = input.request.context_value(REPORTS_END_KEY).and_then(|id| id.parse().ok());
-        let hold = HoldRequest { id, descriptors: self.held };
-        let (checked, id) = decider.admit(active, request, hold, options).await?;
+    /// The ticket of a request whose holds have this ID.
+    pub(super) fn ticket(&self, id: ReservationId, input: &LimitInput<'_>) -> Box<Ticket> {
         let estimates = self.applied.iter().filter_map(|it| it.limit.estimate(it.cost, input));
-        *ticket = id.map(|id| Box::new(Ticket { id, estimates: estimates.collect() }));
-        Ok(checked)
+        Box::new(Ticket { id, estimates: estimates.collect() })
     }
 
     /// The entries of the limits' descriptors, one after the other.

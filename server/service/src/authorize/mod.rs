@@ -9,6 +9,7 @@ mod attacks_tests;
 mod build;
 mod cached_records;
 mod context_keys;
+mod decision_id;
 mod decision_log;
 mod envoy;
 mod error_format;
@@ -38,6 +39,7 @@ use std::time::Duration;
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind};
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_proto::limit_headers::Retry;
+use tollgate_proto::v1::LimitStatus;
 use tollgate_registry::Registry;
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_telemetry::activity::Api;
@@ -51,10 +53,11 @@ pub use self::context_keys::{
     LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, REFUNDS_KEY,
     ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
 };
+pub use self::decision_id::DecisionId;
 use self::decision_log::DecisionLogger;
-pub use self::envoy::{FIRST_KEY, identity_values};
+pub use self::envoy::{FIRST_KEY, encode_grpc_message, identity_values};
 pub(crate) use self::envoy::{
-    denied as envoy_denial, parse_request as parse_envoy_request, response,
+    denied as envoy_denial, is_grpc, parse_request as parse_envoy_request, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
 use self::limit_result::{Headers, LimitResult};
@@ -65,6 +68,8 @@ pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
 pub use self::recheck::{Admitted, WITHDRAWALS};
 use self::route_version::RouteVersion;
 pub use self::shared_state::SharedAuthState;
+use self::step::Asker;
+pub(crate) use self::step::CallIds;
 use crate::call_info::CallInfo;
 use crate::decide::{Decider, Receipt, Tightest};
 use crate::holds::Ticket;
@@ -89,6 +94,8 @@ pub struct AuthzResult<'a> {
     pub ticket: Option<Box<Ticket>>,
     /// The caller's quotas as JSON, if the route shows them.
     pub quotas: Option<Box<str>>,
+    /// The state of each limit, only for `Authorize`.
+    pub(crate) statuses: Vec<LimitStatus>,
     pub(crate) id: DecisionId,
     /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
     over: Option<&'a Arc<str>>,
@@ -109,6 +116,7 @@ impl<'a> AuthzResult<'a> {
             ticket: None,
             receipt: None,
             quotas: None,
+            statuses: Vec::new(),
             delay,
             id: DecisionId(1),
             authorization,
@@ -141,26 +149,6 @@ pub struct AuthzService {
     registry: Option<Arc<Registry>>,
 }
 
-/// Identifies a decision in the log and in responses to proxies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DecisionId(u64);
-
-impl std::fmt::Display for DecisionId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.to_text())
-    }
-}
-
-impl DecisionId {
-    /// Sixteen hexadecimal digits, without the cost of formatting.
-    fn to_text(self) -> String {
-        let digit = |at: u32| char::from_digit((self.0 >> (60 - 4 * at)) as u32 & 0xf, 16);
-        let mut text = String::with_capacity(16);
-        text.extend((0..16).filter_map(digit));
-        text
-    }
-}
-
 impl AuthzService {
     /// Creates a service whose metrics are labelled `api`.
     pub fn new(decider: Arc<Decider>, api: Api) -> Self {
@@ -184,6 +172,11 @@ impl AuthzService {
     /// For callers that wait or fail closed while there is no response.
     pub fn with_full_delay(self) -> Self {
         Self { delay_policy: DelayPolicy::Full, ..self }
+    }
+
+    /// For callers that would take a longer delay for a node's failure.
+    pub(crate) fn with_brief_delay(self) -> Self {
+        Self { delay_policy: DelayPolicy::Brief, ..self }
     }
 
     /// For proxies that cannot strip every header.
@@ -214,7 +207,7 @@ impl AuthzService {
             let version = self.route_version(&active, request);
             let call =
                 CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
-            self.evaluate(version.config(&active), &version, request, call, respond).await
+            self.evaluate(version.config(&active), &version, request, call, None, respond).await
         };
         after_delay(response, delay).await
     }
@@ -230,7 +223,23 @@ impl AuthzService {
     ) -> R {
         let call = CallInfo { parent, ..CallInfo::default() };
         let (response, delay) =
-            self.evaluate(active, &RouteVersion::Newest, request, call, respond).await;
+            self.evaluate(active, &RouteVersion::Newest, request, call, None, respond).await;
+        after_delay(response, delay).await
+    }
+
+    /// The same for a call of `Authorize`, which was validated under `active`.
+    pub(crate) async fn check_for_code<R>(
+        &self,
+        active: &ActiveConfig,
+        request: &AuthRequest<'_>,
+        call: CallInfo,
+        ids: Option<&CallIds>,
+        respond: impl FnOnce(AuthzResult<'_>) -> R,
+    ) -> R {
+        let call =
+            CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
+        let (response, delay) =
+            self.evaluate(active, &RouteVersion::Newest, request, call, ids, respond).await;
         after_delay(response, delay).await
     }
 
@@ -240,17 +249,19 @@ impl AuthzService {
         version: &RouteVersion,
         request: &AuthRequest<'_>,
         call: CallInfo,
+        ids: Option<&CallIds>,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> (R, Option<Delay>) {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
         let time = self.decider.ledger().time_range();
         let (now, previous) = (time.earliest, version.previous());
-        let (decider, preview, bill) = (&*self.decider, None, call.bill.as_ref());
+        let (decider, preview, asker) =
+            (&*self.decider, None, Asker::new(self.api, call.bill.as_ref(), ids));
         let limits =
-            RequestLimits { decider, active, previous, request, deadline, now, preview, bill };
+            RequestLimits { decider, active, previous, request, deadline, now, preview, asker };
         let mut verdict;
         let authorization = &*active.authorization;
-        let (mut headers, tightest, denied, queued, receipt, ticket, quotas) = {
+        let (mut headers, tightest, denied, queued, receipt, ticket, quotas, statuses) = {
             let mut limited = LimitResult::default();
             if !matches!(version, RouteVersion::Unknown) {
                 limits.before_auth(&mut limited).await;
@@ -281,7 +292,7 @@ impl AuthzService {
                 retry.write(|name, value| headers.push((name, value)));
             }
             let LimitResult { tightest, denied, delay, receipt, ticket, quotas, .. } = limited;
-            (headers, tightest, denied, delay, receipt, ticket, quotas)
+            (headers, tightest, denied, delay, receipt, ticket, quotas, limited.statuses)
         };
         if let Some(denied) = denied {
             verdict.outcome = Err(denied.into_response(&headers));
@@ -300,6 +311,7 @@ impl AuthzService {
             receipt,
             ticket,
             quotas,
+            statuses,
             id,
             authorization,
             now,

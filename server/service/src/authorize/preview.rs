@@ -16,6 +16,7 @@ use tollgate_registry::Block;
 use super::applied::LimitReport;
 use super::limit_result::{LimitDenial, LimitResult};
 use super::limits::{RequestLimits, overrule};
+use super::step::Asker;
 use crate::decide::{CallOptions, CheckResult, DecideError, Decider, PreviewResult};
 use crate::snapshot::ActiveConfig;
 
@@ -70,8 +71,16 @@ pub async fn preview_limits(
     let block = blocks.for_address(request.source, now);
     let block = block.or_else(|| blocks.for_identity(verdict.identity.as_deref(), now));
     overrule(&active.authorization, request, verdict, time);
-    let limits =
-        RequestLimits { decider, active, previous, request, deadline, now, preview, bill: None };
+    let limits = RequestLimits {
+        decider,
+        active,
+        previous,
+        request,
+        deadline,
+        now,
+        preview,
+        asker: Asker::Proxy(None),
+    };
     let mut result = LimitResult::default();
     limits.before_auth(&mut result).await;
     if result.denied.is_none() {

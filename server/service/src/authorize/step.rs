@@ -1,8 +1,11 @@
 //! The ledger calls of one authorization, each of which has a tag of its own.
 
-use tollgate_auth::AuthRequest;
+use tollgate_auth::{AuthRequest, REPORTS_END_KEY};
+use tollgate_core::bill::{BillId, BillTag};
 use tollgate_core::command::DecisionTag;
+use tollgate_core::key::ReservationId;
 use tollgate_nodes::tag_codec;
+use tollgate_telemetry::activity::Api;
 
 use super::context_keys::DECISION_KEY;
 
@@ -16,10 +19,43 @@ pub(super) enum Step {
     Route = 3,
 }
 
-impl Step {
-    /// The tag, if an edge has sent an ID. It is never read from the client's request.
+/// The IDs that all attempts of one call of `Authorize` share.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallIds {
+    pub(crate) decision: DecisionTag,
+    pub(crate) bill: BillTag,
+    pub(crate) hold: ReservationId,
+}
+
+/// Who asks for the decision, with the IDs that it has chosen outside the request's context.
+#[derive(Clone, Copy)]
+pub(super) enum Asker<'a> {
+    /// Envoy can name the request's bill.
+    Proxy(Option<&'a BillId>),
+    /// A caller of `Authorize`.
+    Code(Option<&'a CallIds>),
+}
+
+impl<'a> Asker<'a> {
     #[inline]
-    pub(super) fn tag(self, request: &AuthRequest<'_>) -> Option<DecisionTag> {
-        tag_codec::parse(request.context_value(DECISION_KEY)?, self as u8)
+    pub(super) fn new(api: Api, bill: Option<&'a BillId>, ids: Option<&'a CallIds>) -> Self {
+        if api == Api::Authorize { Self::Code(ids) } else { Self::Proxy(bill) }
+    }
+
+    /// The ID for the request's holds, if the asker has chosen one.
+    pub(super) fn hold(self, request: &AuthRequest<'_>) -> Option<ReservationId> {
+        match self {
+            Self::Proxy(_) => request.context_value(REPORTS_END_KEY)?.parse().ok(),
+            Self::Code(ids) => Some(ids?.hold),
+        }
+    }
+
+    /// The tag of a step, if the asker has sent an ID. It is never read from the client's request.
+    #[inline]
+    pub(super) fn tag(self, step: Step, request: &AuthRequest<'_>) -> Option<DecisionTag> {
+        match self {
+            Self::Proxy(_) => tag_codec::parse(request.context_value(DECISION_KEY)?, step as u8),
+            Self::Code(ids) => Some(DecisionTag { step: step as u8, ..ids?.decision }),
+        }
     }
 }

@@ -81,7 +81,7 @@ impl CallMetadata {
 }
 
 /// Awaits the response; a panic fails only this call.
-async fn respond<T>(
+pub(crate) async fn respond<T>(
     response: impl Future<Output = Result<T, DecisionApiError>>,
 ) -> Result<Response<T>, Status> {
     let response = catch_panic_async(response, || Err(DecisionApiError::Internal)).await;

@@ -111,6 +111,9 @@ impl Calls {
                 Some(UnaryMethod::Check) => {
                     pin_in_place(|| run_unary(handlers, call, UnaryServices::check))
                 }
+                Some(UnaryMethod::Authorize) => {
+                    pin_in_place(|| run_unary(handlers, call, UnaryServices::authorize))
+                }
                 None => return handlers.route(call),
             };
         self.unary.push(self.handlers.executor.task(unary, CallTimeout::Fixed));

@@ -24,6 +24,7 @@ use tollgate_telemetry::activity::Api;
 
 use super::*;
 use crate::authorize::AuthzService;
+use crate::authorize_api::AuthorizeApi;
 use crate::decide::Decider;
 use crate::decision_api::{DecisionApi, LeaseService, Shared};
 use crate::edge_control;
@@ -68,8 +69,17 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
     let registry = Registry::none();
     let decision_api = DecisionApi::new(shared, listener);
     let leases = LeaseService::new(decision_api.clone(), Arc::default());
-    let services =
-        Services { rate_limit, authorization, decision_api, leases, registry, edges, health };
+    let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
+    let services = Services {
+        rate_limit,
+        authorize_api,
+        authorization,
+        decision_api,
+        leases,
+        registry,
+        edges,
+        health,
+    };
     Router::new(services, MESSAGE_BYTES_MAX, draining, stopwatches)
 }
 

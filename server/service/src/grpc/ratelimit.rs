@@ -22,7 +22,7 @@ use crate::call_info::CallInfo;
 use crate::decide::{CallOptions, CallSource, Credential, Decider, needs_permission};
 use crate::decision_api::{DecisionApi, Shared};
 use crate::error::CallError;
-use crate::holds::envoy::{self, EnvoyHolds};
+use crate::holds::{RemoteHolds, envoy};
 
 /// Answers rate-limit requests.
 #[derive(Clone)]
@@ -33,13 +33,13 @@ pub struct RateLimit {
     decisions: DecisionMetrics,
     /// The credential of a caller without a token. If absent, no caller has a permission.
     anonymous: Option<Credential>,
-    holds: Arc<EnvoyHolds>,
+    holds: Arc<RemoteHolds>,
 }
 
 impl RateLimit {
     /// An adapter that counts its answers under `api`.
     pub fn new(decider: Arc<Decider>, bounds: RequestBounds, api: Api) -> Self {
-        let holds = Arc::new(EnvoyHolds::new(Arc::clone(&decider)));
+        let holds = Arc::new(RemoteHolds::new(Arc::clone(&decider)));
         Self {
             holds,
             decider,

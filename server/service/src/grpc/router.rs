@@ -19,6 +19,7 @@ use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::edge::holds_server::HoldsServer;
+use tollgate_proto::v1::authorization_server::AuthorizationServer as AuthorizeServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
 use tollgate_registry::Registry;
@@ -41,6 +42,7 @@ use super::timeout_body::TimeoutBody;
 use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
 use super::{ExtAuthz, RateLimit, deadline};
 use crate::agent::AgentService;
+use crate::authorize_api::AuthorizeApi;
 use crate::call_info::Deadline;
 use crate::decide::Decider;
 use crate::decision_api::{self, DecisionApi, LeaseService};
@@ -87,6 +89,8 @@ pub struct Services {
     pub authorization: ExtAuthz,
     /// The decision API.
     pub decision_api: DecisionApi,
+    /// Authorization for services' own code.
+    pub authorize_api: AuthorizeApi,
     /// Leases for clients.
     pub leases: LeaseService,
     /// The records that agents read.
@@ -111,6 +115,8 @@ impl Router {
             rate_limit_stopwatch: stopwatches.rls.clone(),
             authorization: services.authorization.clone(),
             authorization_stopwatch: stopwatches.authorization.clone(),
+            authorize_api: services.authorize_api.clone(),
+            authorize_api_stopwatch: stopwatches.decision_api.clone(),
             message_bytes_max: bytes_max,
         };
         let decider = Arc::clone(&services.decision_api.shared.decider);
@@ -135,9 +141,12 @@ impl Router {
         let agents = AgentsServer::new(agents).max_decoding_message_size(bytes_max);
         let edges =
             EdgesServer::new(services.edges).max_decoding_message_size(EDGE_MESSAGE_BYTES_MAX);
+        let authorize =
+            AuthorizeServer::new(services.authorize_api).max_decoding_message_size(bytes_max);
         let routes = [
             generated(CHECK_STREAM, decisions.clone()).streaming(),
-            generated("/tollgate.v1.Decisions/", decisions).timed(stopwatches.decision_api),
+            generated("/tollgate.v1.Decisions/", decisions).timed(stopwatches.decision_api.clone()),
+            generated("/tollgate.v1.Authorization/", authorize).timed(stopwatches.decision_api),
             generated("/tollgate.v1.Leases/", leases),
             generated(DECIDE_STREAM, agents.clone()).streaming(),
             generated("/tollgate.agent.v1.Agents/", agents),

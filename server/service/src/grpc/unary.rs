@@ -1,4 +1,4 @@
-//! HOT PATH: answers Envoy's two calls from their bytes, without `tonic` or an owned message.
+//! HOT PATH: answers Envoy's two calls and `Authorize` from their bytes, without `tonic`.
 //!
 //! It takes only what is ordinary: one small, uncompressed, valid message that has arrived with its
 //! head. It declines everything else before anything is counted, and `tonic` then answers, so every
@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, Method};
+use prost::Message;
 use tollgate_proto::grpc;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -19,7 +20,9 @@ use super::authorization::PANIC_DENIAL;
 use super::fail_closed::denial_frame;
 use super::frame::{self, FrameBuffer};
 use super::{ExtAuthz, RateLimit, deadline};
+use crate::authorize_api::AuthorizeApi;
 use crate::call_info::CallInfo;
+use crate::decision_api::DecisionApiError;
 
 /// The one call of Envoy's rate-limit service.
 pub(super) const SHOULD_RATE_LIMIT: &str =
@@ -27,6 +30,9 @@ pub(super) const SHOULD_RATE_LIMIT: &str =
 
 /// The one call of its authorization service.
 pub(super) const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
+
+/// The call that a protected service makes for each request.
+const AUTHORIZE: &str = "/tollgate.v1.Authorization/Authorize";
 
 /// Room for most responses of each call.
 const RATE_LIMIT_BYTES: usize = 128;
@@ -37,6 +43,7 @@ const AUTHORIZATION_BYTES: usize = 2_048;
 pub(super) enum UnaryMethod {
     ShouldRateLimit,
     Check,
+    Authorize,
 }
 
 impl UnaryMethod {
@@ -45,6 +52,7 @@ impl UnaryMethod {
         let method = match head.uri.path() {
             SHOULD_RATE_LIMIT => Self::ShouldRateLimit,
             CHECK => Self::Check,
+            AUTHORIZE => Self::Authorize,
             _ => return None,
         };
         let mut is_grpc = false;
@@ -67,6 +75,8 @@ pub(super) struct UnaryServices {
     pub(super) rate_limit_stopwatch: Stopwatch,
     pub(super) authorization: ExtAuthz,
     pub(super) authorization_stopwatch: Stopwatch,
+    pub(super) authorize_api: AuthorizeApi,
+    pub(super) authorize_api_stopwatch: Stopwatch,
     pub(super) message_bytes_max: usize,
 }
 
@@ -110,6 +120,24 @@ impl UnaryServices {
         };
         let panicked = || Some(denial_frame(&PANIC_DENIAL));
         finish(timer, catch_panic_async(answer, panicked).await)
+    }
+
+    /// The same for `Authorize`.
+    pub(super) async fn authorize(
+        &self,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Option<Result<Bytes, Status>> {
+        let (api, message) = (&self.authorize_api, Message::decode(self.message(body)?).ok()?);
+        let (timer, call) = start(&self.authorize_api_stopwatch, api.tracer(), headers);
+        let answer = async {
+            let response = api.decide(message, api.admit(headers)?, call).await?;
+            let mut frame = FrameBuffer::with_capacity(AUTHORIZATION_BYTES);
+            response.encode_raw(frame.buffer());
+            Ok(frame.finish())
+        };
+        let result = catch_panic_async(answer, || Err(DecisionApiError::Internal)).await;
+        finish(timer, Some(result.map_err(Status::from)))
     }
 
     /// The message of a body, if it is allowed and needs no time slice.

@@ -2,27 +2,18 @@
 //!
 //! The first confirms that the request runs. A client may leave while the admission is on its way
 //! to Envoy, and such holds must expire soon and unspent. The second, at the stream's end, settles.
-//!
-//! A report that the ledger has not taken goes to the backlog, and its call fails so that Envoy
-//! repeats it. So it outlasts the death of either process.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tollgate_auth::{ResponseCost, RouteLimit};
-use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
+use tollgate_core::command::{HoldAction, UpdateResult};
 use tollgate_core::descriptor::{Entry, Request};
 use tollgate_core::reservation::HOLD_TERM;
 use tollgate_nodes::tag_codec;
-use tollgate_proto::edge::RedeemRequest;
 use tollgate_usage::UnknownKeyError;
 
-use super::prices::PriceCache;
-use super::reporter::HoldReporter;
-use super::{SettledCost, Ticket};
-use crate::backlog::Backlog;
-use crate::decide::{DecideError, Decider, Receipt};
+use super::{Refund, RemoteHolds, SettledCost, Ticket};
+use crate::decide::DecideError;
 use crate::error::CallError;
 use crate::finish_on_drop::FinishOnDrop;
 
@@ -37,31 +28,15 @@ const RECEIPT_KEY: &str = "receipt";
 /// The key of the bill of a request that got no decision.
 const BILL_KEY: &str = "bill";
 
-/// Reports that Envoy may still repeat. Beyond this, the backlog can get one twice.
-const WAITING_MAX: usize = 1 << 17;
-
-/// Confirms and settles Envoy's requests.
-pub(crate) struct EnvoyHolds {
-    decider: Arc<Decider>,
-    reporter: HoldReporter,
-    prices: PriceCache,
-    /// Hashes of the reports whose calls have not succeeded yet.
-    waiting: Mutex<BTreeSet<u64>>,
-}
-
-impl EnvoyHolds {
-    pub(crate) fn new(decider: Arc<Decider>) -> Self {
-        let (reporter, prices, waiting) = Default::default();
-        Self { decider, reporter, prices, waiting }
-    }
-
+impl RemoteHolds {
     /// Applies one call. Envoy also calls for requests that hold nothing, without a ticket.
     pub(crate) async fn apply(self: &Arc<Self>, request: &Request<'_>) -> Result<(), CallError> {
         let entries = || request.descriptors.iter().flat_map(|it| it.entries).copied();
         let is_unsent = entries().any(|it| it.key == "sent" && it.value == "-");
         let refund = entries().find(|it| is_unsent && [RECEIPT_KEY, BILL_KEY].contains(&it.key));
         let Some(refund) = refund else { return self.update_hold(request).await };
-        let (refunded, updated) = tokio::join!(self.refund(refund), self.update_hold(request));
+        let (refunded, updated) =
+            tokio::join!(self.refund_entry(refund), self.update_hold(request));
         refunded.and(updated)
     }
 
@@ -88,43 +63,21 @@ impl EnvoyHolds {
             let limits = active.authorization.authorizer.limits(&route);
             let costs = this.costs(&ticket, limits, &report).await;
             // A mistake in Envoy's configuration charges the estimates, and frees the slots.
-            this.settle(&ticket, costs.as_deref().unwrap_or_default()).await?;
+            let known = costs.as_deref().unwrap_or_default();
+            this.end(ticket.id, SettledCost::action(known), known).await?;
             costs.map(drop).map_err(|error| CallError::Malformed(error.to_string()))
         }));
         settled.await
     }
 
     /// Refunds a request that reached no upstream, by its receipt or its bill.
-    async fn refund(&self, Entry { key, value }: Entry<'_>) -> Result<(), CallError> {
+    async fn refund_entry(&self, Entry { key, value }: Entry<'_>) -> Result<(), CallError> {
         let invalid = || CallError::Malformed(format!("`{BILL_KEY}` must be a UUID"));
-        let bill = (key == BILL_KEY)
-            .then(|| tag_codec::parse_uuid(value).ok_or_else(invalid))
-            .transpose()?;
-        let hash = self.decider.secret().fingerprint(value.as_bytes()).low();
-        if self.begin(hash) {
-            match bill {
-                Some(id) => self.decider.backlog().push_void(id),
-                None => self.decider.queue_refund(Receipt::Sealed(value.into())),
-            }
-        }
-        let request = match bill {
-            Some(id) => RedeemRequest { bills: vec![id.into()], ..RedeemRequest::default() },
-            None => RedeemRequest { receipt: value.into(), ..RedeemRequest::default() },
+        let refund = match key {
+            BILL_KEY => Refund::Bill(tag_codec::parse_uuid(value).ok_or_else(invalid)?),
+            _ => Refund::Receipt(value),
         };
-        if self.decider.redeem(&request).await.is_pending {
-            return Err(DecideError::TimedOut.into());
-        }
-        self.waiting.lock().remove(&hash);
-        Ok(())
-    }
-
-    /// Notes a report, and returns whether this is its first call.
-    fn begin(&self, hash: u64) -> bool {
-        let mut waiting = self.waiting.lock();
-        if waiting.len() >= WAITING_MAX {
-            waiting.clear();
-        }
-        waiting.insert(hash)
+        Ok(self.refund(refund).await?)
     }
 
     async fn costs(
@@ -152,44 +105,12 @@ impl EnvoyHolds {
         self.prices.remember(ticket, limits);
         let hold_for =
             limits.iter().find_map(|it| it.hold.as_ref()).map_or(HOLD_TERM, |it| it.hold_for);
-        match self.send(ticket, HoldAction::Renew(hold_for)).await {
+        match self.send(ticket.id, HoldAction::Renew(hold_for)).await {
             UpdateResult::Applied(_) => Ok(()),
             UpdateResult::Unknown => {
                 Err(CallError::Malformed("the request's holds have ended".to_owned()))
             }
             UpdateResult::Failed => Err(DecideError::TimedOut.into()),
         }
-    }
-
-    async fn settle(&self, ticket: &Ticket, costs: &[SettledCost]) -> Result<(), CallError> {
-        let (action, hash) = (SettledCost::action(costs), ticket.id.high() ^ ticket.id.low());
-        let is_first = self.begin(hash);
-        let end = is_first.then(|| HoldUpdate { id: ticket.id, action: action.clone() });
-        let mut guard = EndGuard { backlog: self.decider.backlog(), end };
-        match self.send(ticket, action).await {
-            UpdateResult::Failed => return Err(DecideError::TimedOut.into()),
-            UpdateResult::Unknown if is_first => self.reporter.lost(),
-            UpdateResult::Applied(_) | UpdateResult::Unknown => self.reporter.settled(costs),
-        }
-        guard.end = None;
-        self.waiting.lock().remove(&hash);
-        Ok(())
-    }
-
-    async fn send(&self, ticket: &Ticket, action: HoldAction) -> UpdateResult {
-        let updates = vec![HoldUpdate { id: ticket.id, action }];
-        self.decider.update_holds(updates, None).await.pop().unwrap_or(UpdateResult::Failed)
-    }
-}
-
-/// Moves an end to the backlog if its attempt fails, or if a shutdown drops it.
-struct EndGuard<'a> {
-    backlog: &'a Backlog,
-    end: Option<HoldUpdate>,
-}
-
-impl Drop for EndGuard<'_> {
-    fn drop(&mut self) {
-        self.end.take().into_iter().for_each(|end| self.backlog.push(end));
     }
 }

@@ -25,7 +25,7 @@ const LIMITS_MAX: usize = 16;
 
 /// The prices of other configurations.
 #[derive(Default)]
-pub(super) struct PriceCache {
+pub(crate) struct PriceCache {
     /// The lock admits one compilation at a time.
     compiled: Arc<Mutex<HashMap<Price, Option<ResponseCost>>>>,
     /// The prices that no ticket has room for, with their checksums, newest first.
@@ -34,7 +34,7 @@ pub(super) struct PriceCache {
 
 impl PriceCache {
     /// The limits by which a ticket is settled: the route's `current` ones, if no price has changed.
-    pub(super) async fn limits<'a>(
+    pub(crate) async fn limits<'a>(
         &self,
         ticket: &Ticket,
         current: &'a [RouteLimit],
@@ -64,7 +64,7 @@ impl PriceCache {
     }
 
     /// Keeps the route's `current` prices if a ticket has only their checksums.
-    pub(super) fn remember(&self, ticket: &Ticket, current: &[RouteLimit]) {
+    pub(crate) fn remember(&self, ticket: &Ticket, current: &[RouteLimit]) {
         if ticket
             .estimates
             .iter()

@@ -68,6 +68,9 @@ impl Handler for DecideHttp {
             ("/healthcheck", &Method::GET | &Method::HEAD) => self.healthcheck(),
             (openapi::PATH, &Method::GET | &Method::HEAD) => respond::openapi(),
             ("/healthcheck" | openapi::PATH, _) => respond::method_not_allowed("GET, HEAD"),
+            (path, _) if self.decision_api.is_for_proxies(path) && !self.is_proxy(&head) => {
+                self.refuse_peer(&head)
+            }
             (path, _) if path.starts_with("/v1/") => {
                 with_peer(&head, self.decision_api.handle(&head, body)).await
             }
@@ -133,20 +136,23 @@ impl DecideHttp {
         error
     }
 
+    fn is_proxy(&self, head: &Parts) -> bool {
+        let Some(Peer::Address(address)) = head.extensions.get() else { return false };
+        self.proxies.iter().any(|proxy| network_contains(proxy, address.ip()))
+    }
+
+    fn refuse_peer(&self, head: &Parts) -> FullResponse {
+        let message = "the caller's address is not in `listeners.http.forward_auth.proxies` \
+                       (on an agent: `agent.http.forward_auth.proxies`)";
+        let log = || self.decision_api.access().log_forbidden(None, "http", &message);
+        call_peer::sync_scope(head.extensions.get().copied(), log);
+        respond::error(codes::NOT_A_PROXY, message)
+    }
+
     /// Authorizes a request for a trusted proxy; no other peer may describe one.
     async fn authorize(&self, form: ProxyKind, head: &Parts) -> FullResponse {
-        let address = match head.extensions.get() {
-            Some(Peer::Address(address)) => Some(address.ip()),
-            _ => None,
-        };
-        let is_proxy = |address| self.proxies.iter().any(|proxy| network_contains(proxy, address));
-        if !address.is_some_and(is_proxy) {
-            let message = "the caller's address is not in `listeners.http.forward_auth.proxies` \
-                           (on an agent: `agent.http.forward_auth.proxies`)";
-            let access = self.decision_api.access();
-            let log = || access.log_forbidden(None, "http", &message);
-            call_peer::sync_scope(head.extensions.get().copied(), log);
-            return respond::error(codes::NOT_A_PROXY, message);
+        if !self.is_proxy(head) {
+            return self.refuse_peer(head);
         }
         let authorize = self.authorize.for_proxy(form);
         let response = async {

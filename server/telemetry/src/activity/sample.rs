@@ -34,6 +34,8 @@ tollgate_core::named_enum! {
         ForwardAuth = "forward_auth",
         /// The edge of this node.
         Edge = "edge",
+        /// `Authorize`, which services call from their own code.
+        Authorize = "authorize",
     }
 }
 

@@ -10,7 +10,7 @@ use crate::declare_metrics;
 declare_metrics! {
     /// Requests that were authorized or denied.
     AUTHORIZATIONS: Counter = "tollgate_authorizations_total" {
-        api: "`ext_authz`, `forward_auth`, `edge`",
+        api: "`ext_authz`, `forward_auth`, `edge`, `authorize`",
         result: "`allowed`, or the [denial's code](errors.md#denials)",
     };
     /// Requests that a `shadow_allow` policy would have denied.

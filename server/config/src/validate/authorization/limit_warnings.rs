@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use tollgate_admin_api::role::Permission;
 use tollgate_auth::{Cost, LimitAttribute, Location, OnMissing, Policy, RouteLimit};
 
 use super::Field;
@@ -70,22 +71,26 @@ pub(super) fn warn_of_use(
     let has_edge = !raw.listeners.edge.address.is_empty() && raw.listeners.edge.address != "off";
     let has_forward_auth = !raw.listeners.http.forward_auth.proxies.is_empty()
         || !raw.agent.http.forward_auth.proxies.is_empty();
+    let mut permissions =
+        raw.listeners.grpc.permissions.iter().chain(&raw.listeners.http.permissions);
+    let is_for_code = permissions.any(|it| *it == Permission::Authorize);
     // `hold_for` shows that the route is meant for Envoy.
-    let has_holder = route.has_action() && has_edge || route.hold_for.is_some();
+    let has_holder = route.has_action() && has_edge || route.hold_for.is_some() || is_for_code;
     if limit.hold.is_some() && route.auth != "deny" && (has_forward_auth || !has_holder) {
         field.warn(
             format!(
                 "limit `{name}` must know when a request ends, which forward auth never reports; \
                  such requests get 503"
             ),
-            "use Tollgate's edge; or configure Envoy as in `docs/proxies.md`, and set the route's `hold_for`",
+            "use Tollgate's edge; or configure Envoy as in `docs/proxies.md`, and set the route's \
+             `hold_for`; or call `Authorize`, and add `authorize` to the listener's `permissions`",
         );
     }
     if route.has_action() && has_edge || route.auth == "deny" {
         return;
     }
     let help = "send the route's requests through Tollgate's edge; that needs an `upstream` and `listeners.edge`";
-    if limit.body_keys().next().is_some() {
+    if limit.body_keys().next().is_some() && !is_for_code {
         let message = format!(
             "limit `{name}` counts by the request body, which only the edge reads; other proxies \
              get 503"
@@ -96,7 +101,7 @@ pub(super) fn warn_of_use(
             "`from_request` needs the body, which only the edge reads; other proxies get 503",
             help,
         );
-    } else if !limit.wait.is_zero() {
+    } else if !limit.wait.is_zero() && !is_for_code {
         field.warn(format!("only the edge queues; limit `{name}` denies at once here"), help);
     }
 }

@@ -22,6 +22,7 @@ use tollgate_proto::v1;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 
 pub use self::object::Object;
+pub(crate) use self::object::Values;
 use crate::decision_api::{CallContext, DecisionApi, DecisionApiError};
 use crate::origin::Origin;
 use crate::respond::{self, FullResponse};
@@ -148,18 +149,19 @@ impl Json<'_> {
 
     /// Reads a body; one that is wrong is counted here, because the adapter never sees it.
     fn read<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, DecisionApiError> {
-        match serde_json::from_slice(body) {
-            Ok(Object(read)) => Ok(read),
-            Err(error) => {
-                let (message, field) = (error_message(&error), error_field(&error));
-                Err(self.0.count_error(DecisionApiError::Unreadable { message, field }))
-            }
-        }
+        parse(body).map_err(|error| self.0.count_error(error))
     }
 
     fn validated<T>(&self, message: Result<T, v1::FieldError>) -> Result<T, DecisionApiError> {
         message.map_err(|malformed| self.0.count_error(malformed.into()))
     }
+}
+
+/// Reads a body that must be one JSON object.
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecisionApiError> {
+    serde_json::from_slice(body).map(|Object(read)| read).map_err(|error| {
+        DecisionApiError::Unreadable { message: error_message(&error), field: error_field(&error) }
+    })
 }
 
 /// A decision: 200, or 429 with the headers that tell when to come back.
@@ -188,7 +190,7 @@ fn with_headers(mut reply: FullResponse, decision: &v1::CheckResponse) -> FullRe
     reply
 }
 
-fn json_response(status: StatusCode, body: &impl Serialize) -> FullResponse {
+pub(crate) fn json_response(status: StatusCode, body: &impl Serialize) -> FullResponse {
     match serde_json::to_vec(body) {
         Ok(body) => respond::json(status, body),
         Err(_) => respond::internal(),
@@ -256,7 +258,7 @@ fn error_field(error: &serde_json::Error) -> Option<String> {
 }
 
 /// Seconds with a fraction, exact to the nanosecond as far as a double is.
-fn seconds(duration: &prost_types::Duration) -> f64 {
+pub(crate) fn seconds(duration: &prost_types::Duration) -> f64 {
     duration.seconds as f64 + f64::from(duration.nanos) / NANOS_PER_SECOND as f64
 }
 

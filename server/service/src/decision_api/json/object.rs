@@ -42,7 +42,7 @@ impl<T: JsonSchema> JsonSchema for Object<T> {
 
 /// Texts by names, none of which stands twice.
 #[derive(Debug, Default)]
-pub(super) struct Values(pub(super) BTreeMap<String, String>);
+pub(crate) struct Values(pub(crate) BTreeMap<String, String>);
 
 impl<'de> Deserialize<'de> for Values {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -44,7 +44,7 @@ pub struct Check<'a> {
 /// The result for one descriptor or limit.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-struct LimitStatus<'a> {
+pub(crate) struct LimitStatus<'a> {
     /// The result for this limit.
     verdict: Verdict,
     /// The limit that was counted. Absent if no rule matched or the quota is unlimited.
@@ -247,7 +247,7 @@ impl Verdict {
     }
 }
 
-fn statuses(all: &[v1::LimitStatus]) -> Vec<LimitStatus<'_>> {
+pub(crate) fn statuses(all: &[v1::LimitStatus]) -> Vec<LimitStatus<'_>> {
     let one = |status: &v1::LimitStatus| status.verdict();
     all.iter()
         .map(|status| LimitStatus {

@@ -1,0 +1,106 @@
+//! Validates an `AuthorizeRequest`, and converts it to the request that every proxy reports.
+
+use tollgate_auth::{
+    AuthRequest, BODY_KEY, FROM_CODE_KEY, Headers, REPORTS_END_KEY, ROUTE_KEY, RequestPart,
+    body_context_value,
+};
+use tollgate_edge::parse_address;
+use tollgate_proto::v1::{AuthorizeRequest, FieldError, FieldErrorKind};
+
+use crate::authorize::MAY_WAIT_KEY;
+use crate::snapshot::Authorization;
+
+/// Ten times as many as the edge accepts.
+const HEADERS_MAX: usize = 1_000;
+
+/// Entries of a call's `values`.
+pub(super) const VALUES_MAX: usize = 64;
+
+/// The edge reads no longer member of a body.
+const MEMBER_BYTES_MAX: usize = 4 << 10;
+
+/// The caller's values as entries of the context, of which Tollgate's own stay out of reach.
+pub(super) fn context_values(
+    message: &AuthorizeRequest,
+) -> Result<Vec<(String, String)>, FieldError> {
+    FieldErrorKind::check_count(VALUES_MAX, message.values.len()).map_err(|it| it.at("values"))?;
+    let entry = |(name, value): (&String, &String)| match name.split_once(':') {
+        Some(("body", pointer)) if pointer.starts_with('/') => {
+            let members = (value.len() <= MEMBER_BYTES_MAX).then(|| std::slice::from_ref(value));
+            Ok((format!("{BODY_KEY}{pointer}"), body_context_value(members)))
+        }
+        Some(("context", key)) if key != ROUTE_KEY && !key.starts_with("tollgate.") => {
+            Ok((key.to_owned(), value.clone()))
+        }
+        _ => Err(FieldErrorKind::unknown_name(
+            name,
+            "`body:/POINTER` or `context:NAME`, where NAME is neither `route` nor `tollgate.*`",
+        )
+        .at("values")),
+    };
+    message.values.iter().map(entry).collect()
+}
+
+/// The request of a message whose header names are in lower case.
+pub(super) fn parse<'a>(
+    message: &'a AuthorizeRequest,
+    values: &'a [(String, String)],
+    authorization: &Authorization,
+) -> Result<AuthRequest<'a>, FieldError> {
+    let AuthorizeRequest { route, method, scheme, host, path, headers, ip, .. } = message;
+    FieldErrorKind::check_count(HEADERS_MAX, headers.len()).map_err(|it| it.at("headers"))?;
+    check_parts(message, authorization)?;
+    // Frameworks add the zone to a link-local address.
+    let source = parse_address(ip).or_else(|| parse_address(ip.split_once('%')?.0));
+    if source.is_none() && !ip.is_empty() {
+        return Err(FieldErrorKind::Expected("one IP address").at("ip"));
+    }
+    let mut context = Vec::with_capacity(4 + values.len());
+    context.extend((!route.is_empty()).then_some((ROUTE_KEY, &**route)));
+    context.push((FROM_CODE_KEY, "true"));
+    context.extend(message.can_hold.then_some((REPORTS_END_KEY, "true")));
+    context.extend(message.can_wait.then_some((MAY_WAIT_KEY, "true")));
+    context.extend(values.iter().map(|(key, value)| (&**key, &**value)));
+    Ok(AuthRequest {
+        method,
+        scheme,
+        host,
+        target: if path.is_empty() { "/" } else { path },
+        headers: Headers::merged(headers.iter().map(|it| (&*it.name, &*it.value)).collect()),
+        source,
+        principal: None,
+        certificate: Some(&*message.certificate).filter(|text| !text.is_empty()),
+        context,
+        normalized: None,
+    })
+}
+
+/// Refuses a call that leaves out a part that a rule reads: `request.method != 'DELETE'` would hold.
+fn check_parts(
+    message: &AuthorizeRequest,
+    authorization: &Authorization,
+) -> Result<(), FieldError> {
+    let AuthorizeRequest { route, method, host, path, ip, .. } = message;
+    let rule = authorization.authorizer.rule(route);
+    if rule.is_none() && !route.is_empty() {
+        return Err(FieldErrorKind::unknown_name(route, "the `id` of a route").at("route"));
+    }
+    let parts = [
+        (RequestPart::Method, "method", method),
+        (RequestPart::Host, "host", host),
+        (RequestPart::Target, "path", path),
+        (RequestPart::Address, "ip", ip),
+    ];
+    for (part, field, _) in parts.into_iter().filter(|(.., value)| value.is_empty()) {
+        let is_read = match rule {
+            Some(rule) => rule.reads(part),
+            None if part == RequestPart::Address => authorization.authorizer.reads_address(),
+            None => return Err(FieldErrorKind::NeededForRouting.at(field)),
+        };
+        let mut common = authorization.before.iter().chain(authorization.failed.iter());
+        if is_read || common.any(|limit| limit.reads(part)) {
+            return Err(FieldErrorKind::NeededByRule.at(field));
+        }
+    }
+    Ok(())
+}
