@@ -1,51 +1,47 @@
-//! A rate-limited axum service.
+//! An axum service that requires an API key, and applies the plan of the key's client.
 //!
 //! ```console
-//! $ cargo run -p tollgate-client --example axum -- http://127.0.0.1:8081 127.0.0.1:3000
+//! $ export TOLLGATE_URL=http://127.0.0.1:8081 TOLLGATE_TOKEN=…
+//! $ cargo run -p tollgate-client --features axum --example axum
 //! listening on 127.0.0.1:3000
-//! $ curl -i -H 'x-client: alice' http://127.0.0.1:3000/
+//! $ curl -i -H "x-api-key: $KEY" http://127.0.0.1:3000/hello
 //! ```
 //!
-//! The node's `tollgate.yaml` has the limit:
+//! The token needs the permission `authorize`, and the node's `tollgate.yaml` has the route:
 //!
 //! ```yaml
+//! providers:
+//!   keys: {api_key: {}}
 //! limits:
-//!   hello: {by: [client], limit: 3, window: 60s}
+//!   plan: {by: [client], limit: 3, window: 60s}
+//! routes:
+//!   - {id: api, match: {path: /*}, auth: keys, limits: [plan]}
 //! ```
 
-use std::env;
 use std::error::Error;
 use std::io::Write as _;
+use std::net::SocketAddr;
 
 use axum::Router;
+use axum::response::IntoResponse;
 use axum::routing::get;
-use http::request::Parts;
+use serde_json::json;
 use tokio::net::TcpListener;
-use tollgate_client::layer::RateLimitLayer;
-use tollgate_client::{Check, Client};
+use tollgate_client::{Client, auth::Identity, layer::AuthorizeLayer};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let mut arguments = env::args().skip(1);
-    let endpoint = arguments
-        .next()
-        .or_else(|| env::var("TOLLGATE_ENDPOINT").ok())
-        .unwrap_or_else(|| "http://127.0.0.1:8081".to_owned());
-    let address = arguments.next().unwrap_or_else(|| "127.0.0.1:0".to_owned());
+    let protect = AuthorizeLayer::new(Client::from_env()?, "api");
+    let app = Router::new().route("/hello", get(hello)).route_layer(protect);
 
-    let limit = RateLimitLayer::new(Client::of(endpoint)?, by_client);
-    let app = Router::new().route("/", get(|| async { "hello\n" })).layer(limit);
-
-    let listener = TcpListener::bind(address).await?;
-    let mut out = std::io::stdout();
-    writeln!(out, "listening on {}", listener.local_addr()?)?;
-    axum::serve(listener, app).await?;
+    let port = std::env::var("PORT").map_or(Ok(3000), |port| port.parse())?;
+    let listener = TcpListener::bind(("127.0.0.1", port)).await?;
+    writeln!(std::io::stdout(), "listening on {}", listener.local_addr()?)?;
+    axum::serve(listener, app.into_make_service_with_connect_info::<SocketAddr>()).await?;
     Ok(())
 }
 
-/// Requests without the header share one key, or omitting it would bypass the limit. A trusted
-/// gateway must set the header: callers that set it themselves get a new limit for each name.
-fn by_client(request: &Parts) -> Option<Check> {
-    let client = request.headers.get("x-client").and_then(|name| name.to_str().ok());
-    Some(Check::limit("hello").value("client", client.unwrap_or("")))
+async fn hello(identity: Identity) -> impl IntoResponse {
+    let body = json!({"client": identity.client, "tier": identity.tier});
+    ([("content-type", "application/json")], body.to_string())
 }

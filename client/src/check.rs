@@ -1,4 +1,4 @@
-//! Rate limit checks: a named limit, descriptors of a domain, or an inline limit.
+//! Rate limit checks: named limits, descriptors of a domain, or an inline limit.
 
 use std::time::Duration;
 
@@ -43,6 +43,40 @@ impl Check {
         }))
     }
 
+    /// Checks several named limits, of which a denial charges none. The decision has one status for
+    /// each, in this order.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// use tollgate_client::{Check, Decide as _, NamedLimit};
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), tollgate_client::Error> {
+    /// # let day = Duration::from_secs(86_400);
+    /// # let client = tollgate_client::testing::Fake::new();
+    /// # let client = client.limit("calls", 10, day).limit("tokens", 1000, day);
+    ///
+    /// let calls = NamedLimit::new("calls").value("user", "alice").hits(1);
+    /// let tokens = NamedLimit::new("tokens").value("client", "acme");
+    /// let check = Check::limits([calls, tokens]).hits(600);
+    /// client.reserve(&check).await?.commit(500).await?;
+    /// assert!(!client.check(&check).await?.allowed());
+    ///
+    /// let decision = client.check(&check.hits(100)).await?;
+    /// assert_eq!(decision.statuses()[0].remaining, 8);
+    /// assert_eq!(decision.statuses()[1].remaining, 400);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn limits(limits: impl IntoIterator<Item = NamedLimit>) -> Self {
+        let wire = |NamedLimit { limit, hits }| v1::LimitUse { limit: Some(limit), hits };
+        let mut limits: Vec<_> = limits.into_iter().map(wire).collect();
+        Self::from_kind(match &mut *limits {
+            // Leases and older nodes support only this form.
+            [v1::LimitUse { limit: Some(limit), hits: None }] => Kind::Limit(std::mem::take(limit)),
+            _ => Kind::Limits(v1::NamedLimits { limits }),
+        })
+    }
+
     /// Checks one or more descriptors against the rate-limit file of a domain.
     pub fn descriptors(
         domain: impl Into<String>,
@@ -65,7 +99,7 @@ impl Check {
 
     /// Sets the value of a key that the limit counts by. Each key of the limit needs a value, and
     /// other keys are rejected. For a descriptor check, this appends an entry to the last
-    /// descriptor.
+    /// descriptor. For several named limits, it sets the value for each.
     #[must_use]
     pub fn value(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         let (key, value) = (key.into(), value.into());
@@ -76,7 +110,12 @@ impl Check {
                 Some(last) => last.entries.push(v1::Entry { key, value }),
                 None => all.descriptors.push(Descriptor::new([(key, value)]).0),
             },
-            Some(Kind::Limits(_)) | None => {}
+            Some(Kind::Limits(all)) => {
+                for limit in all.limits.iter_mut().filter_map(|it| it.limit.as_mut()) {
+                    limit.values.insert(key.clone(), value.clone());
+                }
+            }
+            None => {}
         }
         self
     }
@@ -116,13 +155,20 @@ impl Check {
         self
     }
 
-    /// Applies the quota that this tier has for a named limit. The node requires the permission
+    /// Applies the quota that this tier has for each named limit. The node requires the permission
     /// `tiers`, and rejects an unknown tier. Other kinds of check have no tiers, and ignore it.
     #[must_use]
     pub fn tier(mut self, tier: impl Into<String>) -> Self {
         let kind = self.request.subject.as_mut().and_then(|subject| subject.kind.as_mut());
-        if let Some(Kind::Limit(limit)) = kind {
-            limit.tier = tier.into();
+        let tier = tier.into();
+        match kind {
+            Some(Kind::Limit(limit)) => limit.tier = tier,
+            Some(Kind::Limits(all)) => {
+                for limit in all.limits.iter_mut().filter_map(|it| it.limit.as_mut()) {
+                    limit.tier.clone_from(&tier);
+                }
+            }
+            _ => {}
         }
         self
     }
@@ -137,6 +183,35 @@ impl Check {
 
     pub(crate) fn has_key(&self) -> bool {
         !self.request.idempotency_key.is_empty()
+    }
+}
+
+/// One limit of [`Check::limits`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct NamedLimit {
+    limit: v1::NamedLimit,
+    hits: Option<u64>,
+}
+
+impl NamedLimit {
+    /// Names a limit of `tollgate.yaml`. An unknown name fails the whole check.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self { limit: v1::NamedLimit { name: name.into(), ..Default::default() }, hits: None }
+    }
+
+    /// Sets the value of a key that this limit counts by.
+    #[must_use]
+    pub fn value(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.limit.values.insert(key.into(), value.into());
+        self
+    }
+
+    /// Sets the hits of this limit. Default: the check's hits. In a reservation they are a fixed
+    /// cost, which every commit spends.
+    #[must_use]
+    pub fn hits(mut self, hits: u64) -> Self {
+        self.hits = Some(hits);
+        self
     }
 }
 

@@ -45,7 +45,7 @@ impl Decision {
         self.delay
     }
 
-    /// The status of each descriptor, in the order of the check; one for a named or inline limit.
+    /// The status of each limit or descriptor, in the order of the check.
     pub fn statuses(&self) -> &[Status] {
         &self.statuses
     }

@@ -49,6 +49,13 @@ pub enum Error {
         /// The defect in the response.
         what: &'static str,
     },
+    /// The client dropped the report of a request's end, because too many wait for a node. Only
+    /// [`on_error`](crate::Builder::on_error) receives this error.
+    #[error("a request may be charged wrongly: {reports_max} reports already wait for a node")]
+    BacklogFull {
+        /// The bound.
+        reports_max: usize,
+    },
     /// A client setting is invalid: an address, a token or a number.
     #[error("invalid client setting `{what}`: {why}")]
     Misconfigured {
@@ -68,6 +75,7 @@ impl Error {
             Self::DeadlineExceeded { .. } => "deadline_exceeded",
             Self::Overloaded { .. } => "overloaded",
             Self::BadAnswer { .. } => "bad_answer",
+            Self::BacklogFull { .. } => "backlog_full",
             Self::Misconfigured { .. } => "misconfigured",
         }
     }
@@ -78,7 +86,9 @@ impl Error {
             Self::Refused { executed, .. }
             | Self::Unavailable { executed, .. }
             | Self::DeadlineExceeded { executed, .. } => *executed,
-            Self::Overloaded { .. } | Self::Misconfigured { .. } => Executed::No,
+            Self::Overloaded { .. } | Self::BacklogFull { .. } | Self::Misconfigured { .. } => {
+                Executed::No
+            }
             Self::BadAnswer { .. } => Executed::Maybe,
         }
     }
@@ -102,7 +112,7 @@ impl Error {
             Self::Unavailable { .. } | Self::DeadlineExceeded { .. } | Self::Overloaded { .. } => {
                 true
             }
-            Self::BadAnswer { .. } | Self::Misconfigured { .. } => false,
+            Self::BadAnswer { .. } | Self::BacklogFull { .. } | Self::Misconfigured { .. } => false,
         }
     }
 
@@ -125,8 +135,33 @@ impl Error {
                 reason.is_unavailable() && *reason != Reason::AddressFull
             }
             Self::Unavailable { .. } | Self::DeadlineExceeded { .. } => true,
-            Self::Overloaded { .. } | Self::BadAnswer { .. } | Self::Misconfigured { .. } => false,
+            Self::Overloaded { .. }
+            | Self::BadAnswer { .. }
+            | Self::BacklogFull { .. }
+            | Self::Misconfigured { .. } => false,
         }
+    }
+
+    /// Whether a node has rejected the call itself, so that no retry can help. A proxy's errors
+    /// never have [`Executed::No`].
+    pub(crate) fn is_callers_mistake(&self) -> bool {
+        match self {
+            Self::Refused { reason: Reason::BadRequest, .. } => true,
+            Self::Refused { reason: Reason::Other(_), .. } => false,
+            Self::Refused { reason, executed: Executed::No, .. } => !reason.is_unavailable(),
+            _ => false,
+        }
+    }
+
+    /// Records that another attempt of the call may have been counted.
+    pub(crate) fn in_doubt(mut self) -> Self {
+        if let Self::Refused { executed, .. }
+        | Self::Unavailable { executed, .. }
+        | Self::DeadlineExceeded { executed, .. } = &mut self
+        {
+            *executed = Executed::Maybe;
+        }
+        self
     }
 
     pub(crate) fn refused(reason: Reason, message: impl Into<String>) -> Self {

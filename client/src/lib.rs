@@ -1,4 +1,4 @@
-//! The Rust client for Tollgate's rate limit decisions.
+//! The Rust client for Tollgate's rate limits and authorization.
 //!
 //! ```
 //! # use std::time::Duration;
@@ -17,9 +17,11 @@
 //!
 //! - [`Decide`] is the trait to write services against: check, batch, peek, reserve, extend,
 //!   commit, cancel and refund.
+//! - [`Authorize`] verifies a request's credentials and applies its route, in one call.
 //! - [`Client`] calls nodes over gRPC, or decides from [leases](Builder::leases).
 //! - [`Slots`] takes slots of concurrency limits, and renews them until they are dropped.
-//! - [`layer::RateLimitLayer`] limits any `tower` HTTP service.
+//! - [`layer::AuthorizeLayer`] protects any `tower` HTTP service; [`layer::RateLimitLayer`] only
+//!   limits it.
 //! - [`testing::Fake`] runs the node's algorithms in a test's process, with a manual clock.
 //!
 //! A denial is a [`Decision`], not an error. A call without a decision returns an [`Error`], which
@@ -27,6 +29,7 @@
 //!
 //! # Features
 //!
+//! - `axum` adds extractors, and lets the layer read the client's address and the full path.
 //! - `tls` enables `https://` endpoints, `Builder::tls` and `Tls`.
 //! - `metrics` reports the metrics below through the `metrics` facade.
 //!
@@ -43,6 +46,7 @@
 //! `outcome` is `ok` or the [error code](Error::word). An unknown code is reported as `other`, so a
 //! peer cannot create label values. `answer` is `allow` or `deny`.
 
+pub mod auth;
 mod check;
 mod clock;
 mod decide;
@@ -55,7 +59,8 @@ mod slots;
 pub mod testing;
 pub mod wire;
 
-pub use check::{Algorithm, Check, Descriptor, Inline};
+pub use auth::Authorize;
+pub use check::{Algorithm, Check, Descriptor, Inline, NamedLimit};
 pub use decide::Decide;
 pub use decision::{CountedLimit, Decision, Settled, Status};
 pub use error::{Error, Executed, Reason};

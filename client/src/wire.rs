@@ -153,7 +153,7 @@ fn is_allowed(verdict: i32) -> Result<bool, Error> {
     }
 }
 
-fn statuses(all: Vec<v1::LimitStatus>) -> Result<Vec<Status>, Error> {
+pub(crate) fn statuses(all: Vec<v1::LimitStatus>) -> Result<Vec<Status>, Error> {
     all.into_iter().map(status).collect()
 }
 

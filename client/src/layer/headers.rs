@@ -25,7 +25,7 @@ pub enum HeaderStyle {
 
 /// Adds the headers of `style`; none where no limit matched. The inner service's own list items
 /// stay, and so do its `X-RateLimit-*` headers if they are tighter.
-pub(super) fn add(headers: &mut HeaderMap, decision: &Decision, style: HeaderStyle) {
+pub(crate) fn add(headers: &mut HeaderMap, decision: &Decision, style: HeaderStyle) {
     let write = |headers: &mut HeaderMap, style| {
         let statuses = decision.statuses().iter().enumerate();
         let limits: Vec<_> = statuses.filter_map(|(index, status)| state(index, status)).collect();
@@ -48,12 +48,12 @@ pub(super) fn add(headers: &mut HeaderMap, decision: &Decision, style: HeaderSty
 }
 
 /// Adds the headers that say when to retry.
-pub(super) fn add_retry(headers: &mut HeaderMap, retry: Retry) {
+pub(crate) fn add_retry(headers: &mut HeaderMap, retry: Retry) {
     retry.write(|name, value| append(headers, name, value));
 }
 
 /// When a denied request would pass.
-pub(super) fn retry(decision: &Decision) -> Retry {
+pub(crate) fn retry(decision: &Decision) -> Retry {
     let denying = decision.statuses().iter().filter(|status| !status.allowed);
     let wait = decision.retry_after().or_else(|| denying.map(|status| status.reset_after).max());
     Retry::new(decision.exceeds_limit(), wait)

@@ -1,4 +1,7 @@
-//! Rate-limiting middleware for any `tower` HTTP service, such as axum, hyper or tonic.
+//! Middleware for any `tower` HTTP service, such as axum, hyper or tonic.
+//!
+//! [`AuthorizeLayer`] verifies credentials and applies a route. The rest of this page describes
+//! [`RateLimitLayer`], which limits callers that are already known.
 //!
 //! ```
 //! use std::time::Duration;
@@ -44,8 +47,9 @@
 //! `axum::body::Body` does. Use [`RateLimitLayer::any_body`] for other bodies, such as those of
 //! tonic, compression or tracing, and boxed bodies.
 
+mod authorize;
 mod body;
-mod headers;
+pub(crate) mod headers;
 mod rejection;
 
 use std::future::Future;
@@ -54,6 +58,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+pub use authorize::{AuthorizeLayer, Authorized, AuthorizedBody};
 pub use body::{AnyBody, LimitedBody, ResponseBody, SameBody};
 pub use headers::HeaderStyle;
 use http::request::Parts;

@@ -22,6 +22,10 @@ impl EndpointSet {
         self.0 |= 1 << index;
     }
 
+    pub(super) fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
     pub(super) fn contains(self, index: usize) -> bool {
         self.0 & 1 << index != 0
     }
@@ -74,10 +78,26 @@ impl Balancer {
         tried: EndpointSet,
         now: Instant,
     ) -> Option<&Arc<Endpoint>> {
+        self.pick_except(EndpointSet::default(), preferred, tried, now)
+    }
+
+    /// Like [`Balancer::pick`], but never one of `tried`.
+    pub(super) fn pick_other(&self, tried: EndpointSet, now: Instant) -> Option<&Arc<Endpoint>> {
+        self.pick_except(tried, None, tried, now)
+    }
+
+    fn pick_except(
+        &self,
+        excluded: EndpointSet,
+        preferred: Option<usize>,
+        tried: EndpointSet,
+        now: Instant,
+    ) -> Option<&Arc<Endpoint>> {
         let best = self.best(tried);
         let cursor = self.cursor.load(Ordering::Relaxed) % self.endpoints.len().max(1);
         let (after, before) = (self.endpoints.get(cursor..)?, self.endpoints.get(..cursor)?);
-        let picked = after.iter().chain(before).min_by_key(|endpoint| {
+        let candidates = after.iter().chain(before).filter(|it| !excluded.contains(it.index()));
+        let picked = candidates.min_by_key(|endpoint| {
             let ejected = endpoint.ejection();
             if ejected.is_some_and(|ejected| ejected.until <= now) {
                 endpoint.probe(now);

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-use tonic::metadata::{Ascii, MetadataValue};
-
+use super::authorize::Backlog;
 use super::balancer::Balancer;
 use super::connection::{Connector, Timers};
 use super::endpoint::Endpoint;
+use super::error_hook::ErrorHook;
 use super::leases::Renewer;
 use super::retry_budget::SharedRetryBudget;
+use super::token::Token;
 use super::{Client, Inner};
 use crate::Error;
 
@@ -23,8 +24,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 /// The most that may be configured to be in flight.
 const IN_FLIGHT_MAX: usize = 1_000_000;
 
-/// The longest token: far beyond any that a node makes.
-const TOKEN_BYTES_MAX: usize = 1024;
+/// The gRPC listener of a local node.
+const ENDPOINT_DEFAULT: &str = "http://127.0.0.1:8081";
 
 /// The result of a call that no node could decide; see [`Builder::on_unavailable`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -64,13 +65,15 @@ pub struct Builder {
     endpoints: Vec<String>,
     timeout: Option<Duration>,
     timers: Timers,
-    token: Option<String>,
+    token: Option<Token>,
     in_flight_max: usize,
     attempts_max: u32,
     retry_percent: u32,
     on_unavailable: OnUnavailable,
     transport: Transport,
     holder: Option<String>,
+    is_hedging: bool,
+    on_error: ErrorHook,
     #[cfg(feature = "tls")]
     tls: Option<super::Tls>,
 }
@@ -88,6 +91,8 @@ impl Default for Builder {
             on_unavailable: OnUnavailable::Error,
             transport: Transport::Calls,
             holder: None,
+            is_hedging: false,
+            on_error: ErrorHook::default(),
             #[cfg(feature = "tls")]
             tls: None,
         }
@@ -95,6 +100,19 @@ impl Default for Builder {
 }
 
 impl Builder {
+    /// Starts with the comma-separated endpoints in `TOLLGATE_URL`, or else
+    /// `http://127.0.0.1:8081`, with the token in `TOLLGATE_TOKEN`, and with [`Builder::hedging`].
+    pub fn from_env() -> Self {
+        let read = |name| {
+            let value = std::env::var_os(name)?.to_string_lossy().trim().to_owned();
+            (!value.is_empty()).then_some(value)
+        };
+        let urls = read("TOLLGATE_URL").unwrap_or_else(|| ENDPOINT_DEFAULT.to_owned());
+        let endpoints = urls.split_terminator(',').map(|url| url.trim().to_owned()).collect();
+        let token = read("TOLLGATE_TOKEN").map(Token);
+        Self { endpoints, token, is_hedging: true, ..Self::default() }
+    }
+
     /// Adds an endpoint: `http://host:port`, `https://host:port` or `unix:/path`. Range 1 to 64
     /// endpoints. `https://` needs the feature `tls` and `Builder::tls`.
     ///
@@ -114,6 +132,7 @@ impl Builder {
     ///
     /// The default is 1 s plus four times the round trip, or four times the recent time of calls
     /// if that is longer. A call counts as at most 500 ms, and an unmeasured round trip as 300 ms.
+    /// `authorize` and [hedging](Builder::hedging) clients get one second more.
     ///
     /// The node receives it as `grpc-timeout`, or as each check's `timeout` in batches and streams.
     /// The client sends nothing after the deadline.
@@ -143,7 +162,7 @@ impl Builder {
     /// Sets the bearer token: 1 to 1024 printable ASCII characters. Default: none. `http://`
     /// endpoints receive it in plaintext, so use `https://` or a Unix socket.
     pub fn token(mut self, token: impl Into<String>) -> Self {
-        self.token = Some(token.into());
+        self.token = Some(Token(token.into()));
         self
     }
 
@@ -191,6 +210,26 @@ impl Builder {
         self
     }
 
+    /// Makes checks, peeks and reservations survive a lost response or a frozen node, as
+    /// `authorize` always does. Default: `false`. The endpoints must be one cluster.
+    ///
+    /// Each call gets an idempotency key if it has none, and lasts at most 9 s. After a failure, or
+    /// a quarter of the timeout, the client also tries the next endpoint; the first response wins.
+    /// It retries until the timeout, unless [`Builder::attempts_max`] is 1 or no node is reachable.
+    /// The first attempt at each endpoint needs no [budget](Builder::retry_percent).
+    pub fn hedging(mut self, is_enabled: bool) -> Self {
+        self.is_hedging = is_enabled;
+        self
+    }
+
+    /// Sets the function that receives errors which no caller would see: the cause of a 503 from
+    /// [`AuthorizeLayer`](crate::layer::AuthorizeLayer), or a failure to renew or settle a
+    /// request's hold. It must not block. Default: a line on standard error, at most every 10 s.
+    pub fn on_error(mut self, callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        self.on_error = ErrorHook::new(callback);
+        self
+    }
+
     /// Sets the transport for checks. Default: [`Transport::Calls`].
     pub fn transport(mut self, transport: Transport) -> Self {
         self.transport = transport;
@@ -229,7 +268,7 @@ impl Builder {
     /// [`Error::Misconfigured`] if an address, the token or a number is invalid.
     pub fn build(self) -> Result<Client, Error> {
         self.validate()?;
-        let authorization = self.token.as_deref().map(bearer).transpose()?;
+        let authorization = self.token.as_ref().map(Token::bearer).transpose()?;
         let endpoints = self.endpoints.iter().enumerate().map(|(index, address)| {
             let target = self.parse_endpoint(address)?;
             let authorization = authorization.clone();
@@ -253,6 +292,9 @@ impl Builder {
             in_flight: AtomicUsize::new(0),
             local_answers: AtomicU64::new(0),
             renewer: renewer.transpose()?,
+            is_hedging: self.is_hedging,
+            on_error: self.on_error,
+            backlog: Backlog::default(),
         })))
     }
 
@@ -337,57 +379,10 @@ pub(super) fn clamp_timeout(timeout: Duration) -> Duration {
     timeout.min(TIMEOUT_MAX)
 }
 
-fn bearer(token: &str) -> Result<MetadataValue<Ascii>, Error> {
-    let invalid =
-        || misconfigured("token", "must be 1 to 1024 printable ASCII characters without spaces");
-    let is_token = (1..=TOKEN_BYTES_MAX).contains(&token.len())
-        && token.bytes().all(|byte| byte.is_ascii_graphic());
-    if !is_token {
-        return Err(invalid());
-    }
-    let mut value: MetadataValue<Ascii> =
-        format!("Bearer {token}").parse().map_err(|_| invalid())?;
-    value.set_sensitive(true);
-    Ok(value)
-}
-
 fn misconfigured(what: &str, why: &str) -> Error {
     Error::Misconfigured { what: what.to_owned(), why: why.to_owned() }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn refused(builder: Builder) -> bool {
-        matches!(builder.build(), Err(Error::Misconfigured { .. }))
-    }
-
-    #[tokio::test]
-    async fn invalid_settings_fail_at_build() {
-        let valid = || Client::builder().endpoint("http://127.0.0.1:1");
-        assert!(valid().build().is_ok());
-        assert!(Client::builder().endpoint("unix:/nowhere").build().is_ok());
-        assert!(refused(Client::builder()));
-        for address in ["", "127.0.0.1:1", "ftp://x", "http://", "http://a b"] {
-            assert!(refused(Client::builder().endpoint(address)), "{address}");
-        }
-        let many = (0..65).fold(Client::builder(), |builder, _| builder.endpoint("http://h:1"));
-        assert!(refused(many));
-        assert!(refused(valid().token("a\nb")) && refused(valid().token("")));
-        assert!(refused(valid().in_flight_max(0)) && refused(valid().attempts_max(0)));
-        assert!(refused(valid().timeout(Duration::ZERO)));
-        assert!(refused(valid().timeout(Duration::MAX)));
-        assert!(refused(Client::builder().endpoint("https://localhost:1")));
-    }
-
-    #[test]
-    fn client_builds_without_a_runtime() {
-        assert!(Client::of("http://127.0.0.1:1").is_ok());
-    }
-
-    #[test]
-    fn debug_output_redacts_the_token() {
-        assert!(!format!("{:?}", bearer("secret").unwrap()).contains("secret"));
-    }
-}
+#[path = "builder_tests.rs"]
+mod tests;

@@ -76,6 +76,16 @@ impl Failure {
         Self { error, retry: Retry::Never, signal: Signal::Healthy, is_free: false }
     }
 
+    /// Whether the attempt never reached a node.
+    pub(super) fn is_undelivered(&self) -> bool {
+        matches!(self.error, Error::Unavailable { executed: Executed::No, .. })
+    }
+
+    /// Whether every node would reject the call.
+    pub(super) fn is_final(&self) -> bool {
+        self.retry == Retry::Never && self.error.is_callers_mistake()
+    }
+
     /// Classifies a call's gRPC status.
     pub(super) fn from_status(status: &Status, address: &str, timeout: Duration) -> Self {
         if let Some(why) = protocol_mismatch::explain(status, address) {

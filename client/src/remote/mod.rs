@@ -1,43 +1,49 @@
 //! A client of one or several nodes, over gRPC.
 
+mod authorize;
 mod backoff;
 mod balancer;
 mod batch;
 mod builder;
+mod call;
 mod connection;
 mod endpoint;
+mod error_hook;
 mod failure;
 mod health;
 mod health_check;
+mod hedge;
 mod leases;
 mod protocol_mismatch;
+mod random;
 mod retry;
 mod retry_budget;
 mod stream;
 mod telemetry;
 #[cfg(feature = "tls")]
 mod tls;
+mod token;
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use authorize::Backlog;
 use balancer::Balancer;
 use batch::Batch;
 pub use builder::{Builder, OnUnavailable, Transport};
+use call::{Call, unary};
 use endpoint::Endpoint;
+use error_hook::ErrorHook;
 use failure::Failure;
 use leases::Renewer;
 pub use leases::TryCheck;
-use retry::Call;
 use retry_budget::SharedRetryBudget;
 #[cfg(feature = "tls")]
 pub use tls::Tls;
 use tollgate_proto::v1::CheckBatchRequest;
 use tollgate_proto::v1::check_result::Outcome;
 use tollgate_proto::v1::decisions_client::DecisionsClient;
-use tonic::Response;
 use tonic::transport::Channel;
 
 use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock, wire};
@@ -110,6 +116,9 @@ struct Inner {
     local_answers: AtomicU64,
     transport: Transport,
     renewer: Option<Renewer>,
+    is_hedging: bool,
+    on_error: ErrorHook,
+    backlog: Backlog,
 }
 
 impl Client {
@@ -124,6 +133,14 @@ impl Client {
     /// The same as for [`Builder::build`].
     pub fn of(endpoint: impl Into<String>) -> Result<Self, Error> {
         Self::builder().endpoint(endpoint).build()
+    }
+
+    /// Creates a client from `TOLLGATE_URL` and `TOLLGATE_TOKEN`; see [`Builder::from_env`].
+    ///
+    /// # Errors
+    /// The same as for [`Builder::build`].
+    pub fn from_env() -> Result<Self, Error> {
+        Builder::from_env().build()
     }
 
     /// The number of fallback decisions so far; see [`Builder::on_unavailable`].
@@ -162,10 +179,13 @@ impl Client {
 
     /// Returns the unspent hits of all leases to the nodes, within a second. Later checks are sent
     /// to a node. Dropping the last clone also returns the hits, but does not wait.
+    ///
+    /// It then waits for at most 5 s until the nodes know the end of every finished request.
     pub async fn shutdown(&self) {
         if let Some(renewer) = &self.0.renewer {
             renewer.shutdown().await;
         }
+        self.0.backlog.flush().await;
     }
 
     /// The number of calls in flight.
@@ -182,7 +202,8 @@ impl Decide for Client {
         let call = Call::for_check("check", check);
         let response = match self.0.transport {
             Transport::Calls => {
-                let message = wire::check_request(check, None);
+                let mut message = wire::check_request(check, None);
+                self.0.ensure_key(&mut message.idempotency_key);
                 let send = unary(message, |mut client: Decisions, request| async move {
                     client.check(request).await
                 });
@@ -191,7 +212,8 @@ impl Decide for Client {
             Transport::Stream => {
                 // Send the full timeout, not the remainder: a retry with the same key must be
                 // identical.
-                let message = wire::check_request(check, Some(self.timeout_of(check)));
+                let mut message = wire::check_request(check, Some(self.timeout_of(check)));
+                self.0.ensure_key(&mut message.idempotency_key);
                 let send = move |endpoint: Arc<Endpoint>, _| {
                     let message = message.clone();
                     async move {
@@ -246,7 +268,8 @@ impl Decide for Client {
 
     async fn reserve(&self, check: &Check) -> Result<Reservation<Self>, Error> {
         let call = Call::for_check("reserve", check);
-        let message = wire::reserve_request(check);
+        let mut message = wire::reserve_request(check);
+        self.0.ensure_key(&mut message.idempotency_key);
         let send = unary(message, |mut client: Decisions, request| async move {
             client.reserve(request).await
         });
@@ -354,39 +377,3 @@ impl Client {
         Ok(Decision::local(allowed, error))
     }
 }
-
-impl<'a> Call<'a> {
-    fn for_check(operation: &'static str, check: &'a Check) -> Self {
-        let (subject, timeout) = (check.request.subject.as_ref(), check.timeout);
-        Self { operation, subject, has_key: check.has_key(), timeout, preferred: None }
-    }
-
-    /// The reservation id serves as the idempotency key.
-    fn for_ticket(operation: &'static str, ticket: &'a Ticket) -> Self {
-        let (subject, timeout) = (ticket.subject.as_deref(), ticket.timeout);
-        Self { operation, subject, has_key: true, timeout, preferred: ticket.endpoint }
-    }
-}
-
-/// Wraps a unary gRPC call as an attempt.
-fn unary<M, R, F, A>(
-    message: M,
-    send: F,
-) -> impl Fn(Arc<Endpoint>, Duration) -> UnaryFuture<R> + Send
-where
-    M: Clone + Send + Sync + 'static,
-    R: Send + 'static,
-    F: Fn(Decisions, tonic::Request<M>) -> A + Send + Sync + Clone + 'static,
-    A: Future<Output = Result<Response<R>, tonic::Status>> + Send + 'static,
-{
-    move |endpoint, left| {
-        let request = endpoint.request(message.clone(), left);
-        let response = send(endpoint.client(), request);
-        Box::pin(async move {
-            let failed = |status| Failure::from_status(&status, endpoint.address(), left);
-            response.await.map(Response::into_inner).map_err(failed)
-        })
-    }
-}
-
-type UnaryFuture<R> = std::pin::Pin<Box<dyn Future<Output = Result<R, Failure>> + Send>>;

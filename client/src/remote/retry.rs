@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tollgate_core::idempotency::RETENTION;
-use tollgate_proto::v1::Subject;
 
 use super::balancer::EndpointSet;
 use super::builder::clamp_timeout;
+use super::call::Call;
 use super::endpoint::{Endpoint, InFlightGuard};
 use super::failure::Failure;
 use super::{Inner, backoff, telemetry};
@@ -34,20 +34,7 @@ const RECOVERY_POLL: Duration = Duration::from_millis(10);
 
 /// How long after the start of an in-doubt attempt a retry is safe: the time nodes retain the key,
 /// less a second for transit.
-const RETRY_WINDOW: Duration = RETENTION.saturating_sub(Duration::from_secs(1));
-
-/// The properties of a call that affect how it is sent.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Call<'a> {
-    pub(super) operation: &'static str,
-    /// The call's subject, if any.
-    pub(super) subject: Option<&'a Subject>,
-    /// Whether nodes can deduplicate it.
-    pub(super) has_key: bool,
-    pub(super) timeout: Option<Duration>,
-    /// The endpoint that holds the reservation, in case the endpoints are not a cluster.
-    pub(super) preferred: Option<usize>,
-}
+pub(super) const RETRY_WINDOW: Duration = RETENTION.saturating_sub(Duration::from_secs(1));
 
 /// State accumulated across the attempts of a call.
 #[derive(Debug, Default)]
@@ -68,15 +55,8 @@ impl RetryState {
     }
 
     /// The last attempt's error, in doubt if any attempt was.
-    fn final_error(&self, mut error: Error) -> Error {
-        if let Error::Refused { executed, .. }
-        | Error::Unavailable { executed, .. }
-        | Error::DeadlineExceeded { executed, .. } = &mut error
-            && self.in_doubt_since.is_some()
-        {
-            *executed = Executed::Maybe;
-        }
-        error
+    fn final_error(&self, error: Error) -> Error {
+        if self.in_doubt_since.is_some() { error.in_doubt() } else { error }
     }
 }
 
@@ -93,8 +73,17 @@ impl Inner {
         T: Send,
     {
         let _permit = self.acquire()?;
-        let span = telemetry::Call::start(call.operation);
         let timeout = self.timeout(call.timeout);
+        if self.is_hedging && call.can_hedge() {
+            let send = move |endpoint: &Arc<Endpoint>, left| {
+                let index = endpoint.index();
+                let response = attempt(Arc::clone(endpoint), left);
+                async move { Ok((response.await?, index)) }
+            };
+            let timeout = timeout.min(RETRY_WINDOW);
+            return Box::pin(self.hedged_call(call.operation, call.subject, timeout, send)).await;
+        }
+        let span = telemetry::Call::start(call.operation);
         let since = clock::now();
         self.balancer.check_health(since);
         // A reservation may exist only at its endpoint, whereas a lease can move to a better one.
@@ -114,11 +103,14 @@ impl Inner {
 
     /// The timeout of a call: its own, the builder's, or one that fits the distance.
     pub(super) fn timeout(&self, own: Option<Duration>) -> Duration {
-        own.or(self.timeout)
-            .map_or_else(|| self.balancer.call_timeout(TIMEOUT_DEFAULT), clamp_timeout)
+        match own.or(self.timeout) {
+            Some(timeout) => clamp_timeout(timeout),
+            None if self.is_hedging => self.hedged_timeout(),
+            None => self.balancer.call_timeout(TIMEOUT_DEFAULT),
+        }
     }
 
-    fn acquire(&self) -> Result<InFlightGuard<'_>, Error> {
+    pub(super) fn acquire(&self) -> Result<InFlightGuard<'_>, Error> {
         let (permit, before) = InFlightGuard::enter(&self.in_flight);
         // The error path drops the permit.
         if before < self.in_flight_max {
@@ -234,7 +226,7 @@ impl Inner {
     }
 }
 
-fn retry_delay(failure: &Failure, attempts: u32) -> Duration {
+pub(super) fn retry_delay(failure: &Failure, attempts: u32) -> Duration {
     let retry_after = failure.error.retry_after().unwrap_or_default();
     backoff::delay(BACKOFF_BASE, BACKOFF_MAX, attempts + 1).max(retry_after)
 }

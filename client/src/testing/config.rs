@@ -1,15 +1,15 @@
 //! The fake's configuration: the part of `tollgate.yaml` that a test supplies.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::{
     Bound, DuplicateKeyError, Limit, LimitSet, NAMED_DOMAIN, NAMED_KEY, Node, Options, Quota, Rules,
 };
 use tollgate_proto::v1;
-use tollgate_proto::v1::subject::Kind;
 
-use super::BOUNDS;
+use super::{BOUNDS, Route};
+use crate::auth::Identity;
 
 #[derive(Debug, Default)]
 pub(super) struct FakeConfig {
@@ -17,21 +17,24 @@ pub(super) struct FakeConfig {
     /// The keys that a named limit counts by; absent where any will do.
     pub(super) by: HashMap<String, Vec<String>>,
     pub(super) rules: HashMap<(String, Vec<String>), Quota>,
+    pub(super) routes: BTreeMap<String, Route>,
+    pub(super) keys: HashMap<Vec<u8>, Identity>,
 }
 
 impl FakeConfig {
-    /// The subject's named limit as a node would configure it; empty if it is unknown or the
-    /// subject is of another kind.
+    /// The subject's named limits as a node would configure them, without the unknown ones.
     pub(super) fn limit_set(
         &self,
         subject: Option<&v1::Subject>,
         secret: &KeySecret,
     ) -> Result<LimitSet, DuplicateKeyError> {
         let mut rules = Rules::default();
-        if let Some(Kind::Limit(v1::NamedLimit { name, values, .. })) =
-            subject.and_then(|subject| subject.kind.as_ref())
-            && let Some(quota) = self.limits.get(name)
-        {
+        let mut added = HashSet::new();
+        for limit in subject.into_iter().flat_map(v1::Subject::named_limits) {
+            let v1::NamedLimit { name, values, .. } = limit;
+            let Some(quota) = self.limits.get(name).filter(|_| added.insert(name)) else {
+                continue;
+            };
             let (key, value) = (NAMED_KEY.into(), name.as_str().into());
             let mut node = Node { key, value, ..Node::default() };
             insert_nested(&mut node, &self.keys(name, values), named_limit(name, *quota))?;

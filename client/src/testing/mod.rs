@@ -1,8 +1,8 @@
 //! An in-process fake decider with a manual clock, for testing services.
 //!
 //! The fake uses the node's code for algorithms, validation, reservations and idempotency keys. The
-//! test supplies the limits. The fake does not support shadow mode, penalties, overdrafts or
-//! descriptor trees.
+//! test supplies the limits, and any [keys](Fake::key) and [routes](Fake::route). The fake does not
+//! support shadow mode, penalties, overdrafts, descriptor trees, tiers' quotas or expressions.
 //!
 //! ```
 //! use std::time::Duration;
@@ -27,18 +27,22 @@
 //! # }
 //! ```
 
+mod authorize;
 mod config;
 mod ledger;
 mod parsed_check;
+mod route;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ledger::Ledger;
+pub use route::Route;
 use tollgate_core::limit::{Algorithm as CoreAlgorithm, Quota, Window};
 use tollgate_proto::{RequestBounds, v1};
 
+use crate::auth::{Request, Settlement};
 use crate::{Algorithm, Check, Decide, Decision, Error, Reason, Reservation, Settled, Ticket};
 
 /// How many of the latest calls are recorded.
@@ -87,6 +91,10 @@ pub enum RecordedCall {
     Refund(Check),
     /// [`Decide::extend`], with the requested time.
     Extend(Ticket, Duration),
+    /// [`Authorize::authorize`](crate::Authorize::authorize).
+    Authorize(Box<Request>),
+    /// The end of a request on a route with a concurrency limit or a usage limit.
+    Settle(Settlement),
 }
 
 impl Fake {

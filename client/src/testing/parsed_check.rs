@@ -110,12 +110,13 @@ fn find_limit(
     config: &FakeConfig,
 ) -> Option<(Limit, Quota)> {
     match (kind?, descriptor.limit_override) {
-        (Kind::Limit(limit), _) => {
-            let quota = *config.limits.get(&limit.name)?;
-            Some((named_limit(&limit.name, quota), quota))
+        (Kind::Limit(_) | Kind::Limits(_), _) => {
+            let name = descriptor.entries.first()?.value;
+            let quota = *config.limits.get(name)?;
+            Some((named_limit(name, quota), quota))
         }
         (Kind::Inline(_), Some(Override::Inline(quota))) => Some(unnamed("inline", quota)),
-        (Kind::Inline(_) | Kind::Limits(_), _) => None,
+        (Kind::Inline(_), _) => None,
         (Kind::Descriptors(_), _) => {
             let keys = descriptor.entries.iter().map(|entry| entry.key.to_owned());
             let keys: Vec<String> = keys.collect();

@@ -14,9 +14,9 @@ use tollgate_proto::v1::leases_client::LeasesClient;
 use tollgate_proto::v1::{RENEWALS_MAX, RenewRequest, RenewResult, Subject, SubjectRenewal};
 
 use super::{Leases, lock};
+use crate::remote::call::Call;
 use crate::remote::endpoint::Endpoint;
 use crate::remote::failure::Failure;
-use crate::remote::retry::Call;
 use crate::{Client, Error, clock, wire};
 
 /// Added to a renewal's timeout, within which a node answers even while it has no leader.
