@@ -11,7 +11,7 @@ use crate::process::{self, cargo};
 use crate::programs::binary;
 use crate::usage;
 use crate::workspace::Workspace;
-use crate::{build_time, setup, test_tools};
+use crate::{build_time, clients, setup, test_tools};
 
 /// The subcommands of the program `bench`.
 const DRIVERS: [&str; 13] = [
@@ -36,14 +36,25 @@ const PAIRED: [&str; 5] = ["rls", "edge", "cluster", "failover", "scale"];
 /// The argument that names the other binary.
 const AGAINST: &str = "--against";
 
+const BUILD: [&str; 4] = ["build", "--release", "--locked", "--package"];
+
 /// Runs the driver that the first argument names with the arguments after it.
 pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     let Some((name, args)) = args.split_first() else {
         let names = DRIVERS.join(", ");
-        return Ok(usage(&format!("`bench` wants the name of a driver: {names}; or `build`")));
+        return Ok(usage(&format!(
+            "`bench` wants the name of a driver: {names}; or `build` or `clients`"
+        )));
     };
     if name == "build" {
         return build_time::run(workspace, args);
+    }
+    if name == "clients" {
+        if !args.is_empty() {
+            return Ok(usage("`bench clients` takes no arguments"));
+        }
+        build_server()?;
+        return clients::bench(workspace).map(|()| ExitCode::SUCCESS);
     }
     if !DRIVERS.contains(&name.as_str()) {
         let names = DRIVERS.join(", ");
@@ -52,10 +63,8 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     if let Some(problem) = pairing_error(name, args) {
         return Ok(usage(&problem));
     }
-    // Built alone, so that it has the features of an installed binary and not those of the drivers.
-    let build = ["build", "--release", "--locked", "--package"];
-    process::run(cargo().args(build).arg("tollgate-server"))?;
-    process::run(cargo().args(build).args(["tollgate-benches", "--features", "drivers"]))?;
+    build_server()?;
+    process::run(cargo().args(BUILD).args(["tollgate-benches", "--features", "drivers"]))?;
     let mut driver = Command::new(binary(workspace, "release", "bench"));
     driver.arg(name).args(args).env("TOLLGATE_BIN", binary(workspace, "release", "tollgate"));
     if name == "edge" || name == "peers" {
@@ -68,6 +77,11 @@ pub(crate) fn run(workspace: &Workspace, args: &[String]) -> Result<ExitCode> {
     }
     process::run(&mut driver)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Built alone, so that it has the features of an installed binary and not those of the drivers.
+fn build_server() -> Result<()> {
+    process::run(cargo().args(BUILD).arg("tollgate-server"))
 }
 
 /// Why the requested comparison is impossible; checked before the slow build.

@@ -14,7 +14,7 @@ use crate::process::{self, cargo};
 use crate::stages::{self, Phase};
 use crate::test::Tests;
 use crate::workspace::Workspace;
-use crate::{arrows, chart, dist, lint, released, sim, tidy};
+use crate::{arrows, chart, clients, dist, lint, released, sim, tidy};
 
 /// How `cargo clippy` passes `-D warnings` to its driver. If that changes, `doc` is only slower.
 const CLIPPY_ARGS: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
@@ -43,6 +43,7 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
         foreground: &[
             ("suites", &|| tests.run_suites()),
             ("interop", &|| interop.run(&[])),
+            ("clients", &|| clients::test(workspace, &[])),
             ("released", &|| released::run_ci(workspace, tests.suites()?)),
         ],
         // The first three end on one core. The last keeps both busy once the tests are over.

@@ -7,12 +7,13 @@ cargo xtask VERB: checks, tests, benchmarks and packaging for this workspace
 Every day
   ci                 everything that must hold before a change lands; never writes to the
                      source tree. After fmt, house (arrows + tidy), deny, advisories and build, it
-                     runs the suites, interop, released and the unit tests. Beside them, at the lowest
-                     priority, run unit-build, clippy, lint, sim, doctests, doc and binary (clippy
+                     runs the suites, interop, clients, released and the unit tests. Beside them, at the
+                     lowest priority, run unit-build, clippy, lint, sim, doctests, doc and binary (clippy
                      with a release's features). Ends with a table of minutes and the list of skips.
-  lint               checks the JavaScript of the dashboard and its tests with ESLint, and the
-                     dashboard's types with tsc; all Python with Ruff, and tests/e2e with mypy;
-                     the Helm chart; the workflows with actionlint. Needs node, npm and micromamba.
+  lint               checks the dashboard and the TypeScript client with ESLint and tsc; all Python
+                     with Ruff; the Python client, its runner and tests/e2e with mypy; the Go client
+                     with go vet and gofmt; the Helm chart; the workflows with actionlint. Needs
+                     node, npm, go and micromamba.
   fix                applies the automatic fixes: cargo fmt, clippy --fix,
                      generated files. Writes to the source tree.
   codegen            writes proto/src/generated from proto/tollgate (needs no protoc), docs/reference
@@ -24,6 +25,8 @@ Every day
                        cargo xtask test -p tollgate-core
   interop [FILTER]…  runs the tests against other proxies, an older Envoy, a browser, a CA, Helm,
                      Prometheus and other languages' clients, which it installs. Part of ci.
+                     The filter clients:: selects the scenarios of Tollgate's own clients, and
+                     clients::go one language; tests/clients/README.md has more.
   released           what users of earlier versions rely on, checked against this build: their data,
                      configuration, schema, command line, HTTP interfaces, metrics and client programs;
                      and a cluster whose nodes are replaced under load. Part of ci.
@@ -72,6 +75,8 @@ Benchmarks
   bench ledger [ARGS]  the ledger's time and memory per key, compared with dashmap.
   bench client [ARGS]  the client crate against a node, in calls of one
                      check, in batches and over a stream, compared with the rate-limit protocol.
+  bench clients      the CPU time of authorize in Python, TypeScript, Go and Rust, compared with a
+                     bare request by the same library.
   bench cluster [ARGS]  a three-node cluster against a single node.
   bench lease [ARGS]    leased decisions in a client, a node and an agent, compared with governor, a
                      single node and an exact cluster.

@@ -1,8 +1,10 @@
-//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, all Python, the Helm
-//! chart and GitHub's workflows.
+//! `cargo xtask lint`: checks the JavaScript of the dashboard and its tests, all Python, the
+//! TypeScript and Go clients, the Helm chart and GitHub's workflows.
 //!
 //! The dashboard has no build step, so nothing else reads its code before a browser does. Each
-//! folder holds its own configuration. Formatting is not checked.
+//! folder holds its own configuration. Only Go's formatting is checked.
+
+mod packages;
 
 use std::path::Path;
 use std::process::Command;
@@ -10,11 +12,14 @@ use std::process::Command;
 use anyhow::{Result, bail};
 
 use crate::workspace::Workspace;
-use crate::{chart, process, setup, test_tools};
+use crate::{chart, clients, process, setup, test_tools};
 
 const DASHBOARD: &str = "server/admin/dashboard";
 const TESTS_LINT: [&str; 5] = ["--config", "browser/eslint.config.cjs", "--max-warnings", "0", "."];
-const TYPED_PYTHON: &str = "tests/e2e";
+
+/// Each is checked alone, because their modules' names collide.
+const TYPED_PYTHON: [&str; 4] =
+    ["tests/e2e", "client/python/src", "tests/clients/run.py", "tests/clients/generators/run.py"];
 
 const ACTIONLINT: &str = "actionlint=1.7.12";
 const ESLINT: &str = "eslint/bin/eslint.js";
@@ -32,7 +37,10 @@ pub(crate) fn run(workspace: &Workspace) -> Result<()> {
 
 /// Runs the checks, or returns why this machine cannot.
 pub(crate) fn run_ci(workspace: &Workspace) -> Result<Option<String>> {
-    let skips: Vec<_> = workflows(workspace)?.into_iter().chain(scripts(workspace)?).collect();
+    let mut skips = Vec::new();
+    for check in [workflows, python, dashboard, packages::typescript, packages::go] {
+        skips.extend(check(workspace)?);
+    }
     Ok((!skips.is_empty()).then(|| skips.join("; ")))
 }
 
@@ -49,19 +57,32 @@ fn workflows(workspace: &Workspace) -> Result<Option<String>> {
     Ok(None)
 }
 
-fn scripts(workspace: &Workspace) -> Result<Option<String>> {
+fn python(workspace: &Workspace) -> Result<Option<String>> {
     let ruff = match setup::wheel(workspace, RUFF, "bin/ruff") {
         Ok(ruff) => ruff,
         Err(error) => return Ok(Some(format!("Ruff cannot be installed: {error:#}"))),
     };
     let python = ["check", "--no-cache", "--target-version", "py39", "--exclude", "target", "."];
     process::run(Command::new(ruff).args(python).current_dir(&workspace.root))?;
-    let mut mypy = match setup::module(workspace, MYPY, "mypy") {
-        Ok(mypy) => mypy,
-        Err(error) => return Ok(Some(format!("mypy cannot be installed: {error:#}"))),
+    // mypy takes the types of imported packages from this environment.
+    let environment = match clients::python(workspace) {
+        Ok(python) => python,
+        Err(error) => return Ok(Some(format!("mypy lacks the clients' packages: {error:#}"))),
     };
-    mypy.args(["--strict", "--no-error-summary", "--cache-dir"]).arg(workspace.target.join("mypy"));
-    process::run(mypy.arg(workspace.root.join(TYPED_PYTHON)))?;
+    for sources in TYPED_PYTHON {
+        let mut mypy = match setup::module(workspace, MYPY, "mypy") {
+            Ok(mypy) => mypy,
+            Err(error) => return Ok(Some(format!("mypy cannot be installed: {error:#}"))),
+        };
+        mypy.args(["--strict", "--no-error-summary", "--cache-dir"])
+            .arg(workspace.target.join("mypy"));
+        mypy.arg("--python-executable").arg(&environment);
+        process::run(mypy.arg(workspace.root.join(sources)))?;
+    }
+    Ok(None)
+}
+
+fn dashboard(workspace: &Workspace) -> Result<Option<String>> {
     if process::output(Command::new("node").arg("--version")).is_err() {
         return Ok(Some("node is not on PATH; it runs ESLint and tsc".into()));
     }

@@ -8,6 +8,7 @@ mod bench;
 mod build_time;
 mod chart;
 mod ci;
+mod clients;
 mod collector;
 mod dist;
 mod e2e;

@@ -136,18 +136,21 @@ fn is_installed(stamp: &Path, packages: &[&str]) -> bool {
     fs::read_to_string(stamp).is_ok_and(|text| text == packages.join("\n"))
 }
 
-/// The virtual environment, which is created again if it has moved or its Python is gone.
 fn venv(workspace: &Workspace) -> Result<PathBuf> {
-    let venv = workspace.target.join("tools").join("venv");
+    venv_at(workspace.target.join("tools").join("venv")).with_context(|| {
+        format!("the tests need python3 with its venv module: install both, {ENVOY_HINT}")
+    })
+}
+
+/// A virtual environment, which is created again if it has moved or its Python is gone.
+pub(crate) fn venv_at(venv: PathBuf) -> Result<PathBuf> {
     let stamp = venv.join("created.txt");
     if !python_of(&venv).exists() {
         let _ = fs::remove_file(&stamp);
     }
     let create =
         || process::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv));
-    install_once(&stamp, &[&venv.display().to_string()], create).with_context(|| {
-        format!("the tests need python3 with its venv module: install both, {ENVOY_HINT}")
-    })?;
+    install_once(&stamp, &[&venv.display().to_string()], create)?;
     Ok(venv)
 }
 

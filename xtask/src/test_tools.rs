@@ -149,7 +149,7 @@ pub(crate) fn conda(workspace: &Workspace, name: &str, package: &str) -> Result<
 
 /// Go programs run only briefly here, so they are not optimized. With the same settings, all builds
 /// share one compilation of the standard library.
-fn go_settings() -> [Variable; 3] {
+pub(crate) fn go_settings() -> [Variable; 3] {
     let own = process::output(Command::new("go").args(["env", "GOFLAGS"])).unwrap_or_default();
     let flags = format!("{} '-gcflags=all=-N -l -dwarf=false' -ldflags=-w", own.trim());
     [("GOFLAGS", flags.into()), ("CGO_ENABLED", "0".into()), ("GOGC", "400".into())]
@@ -198,13 +198,13 @@ fn find(variable: &'static str, search: impl FnOnce() -> Result<PathBuf>) -> Opt
     Some((variable, found.ok()?))
 }
 
-fn on_path(name: &str) -> Result<PathBuf> {
+pub(crate) fn on_path(name: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
     found.with_context(|| format!("{name} is not on PATH"))
 }
 
-fn node_modules(dir: &Path, packages: &[&str]) -> Result<PathBuf> {
+pub(crate) fn node_modules(dir: &Path, packages: &[&str]) -> Result<PathBuf> {
     setup::install_once(&dir.join("installed.txt"), packages, || {
         fs::create_dir_all(dir)?;
         let quiet = ["--no-save", "--no-audit", "--no-fund", "--ignore-scripts", "--silent"];

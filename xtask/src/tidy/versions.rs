@@ -1,14 +1,18 @@
-//! Holds the chart, and every tag of Tollgate's image, to the version in `Cargo.toml`.
+//! Holds the chart, the clients' packages and the image's tags to the version in `Cargo.toml`.
 
 use super::Finding;
 use super::tree::Tree;
 
 /// The text before a version, by the end of the file's name.
-const PREFIXES: [(&str, &str); 4] = [
+const PREFIXES: [(&str, &str); 8] = [
     ("", "tollgate:"),
     ("kustomization.yaml", "name: tollgate, newTag: "),
     ("Chart.yaml", "version: "),
     ("Chart.yaml", "appVersion: "),
+    ("client/python/pyproject.toml", "version = \""),
+    ("client/typescript/package.json", "\"version\": \""),
+    ("client/go/client.go", "Version = \""),
+    (".md", "tollgate-client-"),
 ];
 
 /// Reports each mention of a version other than `current`.
@@ -49,5 +53,18 @@ mod tests {
         assert_eq!(lines("docs/a.md", text), [2]);
         assert_eq!(lines("a/Chart.yaml", text), [2, 3]);
         assert!(lines("CHANGELOG.md", text).is_empty());
+    }
+
+    #[test]
+    fn client_packages_follow_the_workspace() {
+        for (path, text) in [
+            ("client/python/pyproject.toml", "version = \"0.1.3\""),
+            ("client/typescript/package.json", "\"version\": \"0.1.3\",\n\"express\": \"5.3.0\""),
+            ("client/go/client.go", "const Version = \"0.1.3\""),
+            ("README.md", "npm install tollgate-client-0.1.3.tgz"),
+        ] {
+            assert_eq!(lines(path, text), [1], "{path}");
+            assert!(lines(path, &text.replace("0.1.3", "0.1.4")).is_empty(), "{path}");
+        }
     }
 }
