@@ -1406,8 +1406,8 @@ pub mod decisions_server {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AuthorizeRequest {
-    /// The route's ID. If it is empty, `method`, `host` and `path` are required and select the route.
-    /// Otherwise they are required only if the route's rules read them.
+    /// The route's ID. Without it, `method`, `host` and `path` are required and select the route.
+    /// Otherwise each is required only if a rule reads it.
     #[prost(string, tag = "1")]
     pub route: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -1424,7 +1424,7 @@ pub struct AuthorizeRequest {
     /// The request's headers, with its credentials.
     #[prost(message, repeated, tag = "6")]
     pub headers: ::prost::alloc::vec::Vec<Header>,
-    /// The client's IP address.
+    /// The client's IP address. Required if a rule reads it.
     #[prost(string, tag = "7")]
     pub ip: ::prost::alloc::string::String,
     /// Values that only the caller knows. `body:/POINTER` is a member of the body for a limit's `by`,
@@ -1434,7 +1434,7 @@ pub struct AuthorizeRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// The client's certificate as PEM, which the caller has verified.
+    /// The client's certificate as PEM, which the caller has verified. It counts as forward auth's.
     #[prost(string, tag = "9")]
     pub certificate: ::prost::alloc::string::String,
     /// Whether the caller renews and settles the response's `hold`. Concurrency limits and costs from
@@ -1584,7 +1584,7 @@ pub struct SettleRequest {
     /// The response's status, if it has one. Default: 200 for COMPLETE, and 500 for FAILED.
     #[prost(uint32, tag = "3")]
     pub status: u32,
-    /// The request's whole usage. It replaces whatever the limits' `usage` names.
+    /// The request's whole usage, for each limit whose `usage` is not among `values`.
     #[prost(message, optional, tag = "4")]
     pub usage: ::core::option::Option<Usage>,
     /// Parts of the response, as `header:NAME`, `trailer:NAME` or `body:/POINTER`.
