@@ -19,6 +19,7 @@ ALLOWED = {
     "response": {"status": 200, "headers": {"ratelimit": "r=1"}, "body": ""},
 }
 HELD = {**ALLOWED, "hold": {"id": "h", "ticket": "secret-ticket", "reads": ["header:x-cost"]}}
+RESERVED = {"decision": ALLOWED, "reservation": "r"}
 DENIED = {
     "verdict": "denied",
     "statuses": [],
@@ -66,7 +67,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(content)
 
-    do_GET = do_PUT = do_POST
+    do_GET = do_PUT = do_PATCH = do_POST
 
 
 class Node(ThreadingHTTPServer):

@@ -3,25 +3,36 @@
 import asyncio
 import gc
 import warnings
+from contextlib import aclosing
 from unittest.mock import patch
 
 import anyio
-import httpx
-from mock_node import ABANDON, ALLOWED, AUTHORIZE, HELD, SETTLE, NodeTest, drip, freeze
-from tollgate import AsyncClient
+from mock_node import (
+    ABANDON,
+    ALLOWED,
+    AUTHORIZE,
+    HELD,
+    RESERVED,
+    SETTLE,
+    NodeTest,
+    drip,
+    freeze,
+)
+from tollgate import AsyncClient, Limit
 
 
 class AsyncClientTest(NodeTest):
     def run_with(self, work, **options):
         async def main():
-            async with AsyncClient(self.node.url, on_error=self.errors.append, **options) as client:
+            client = AsyncClient(self.node.url, on_error=self.errors.append, **options)
+            async with aclosing(client):
                 return await work(client)
 
         return asyncio.run(main())
 
-    def cancel_during(self, path):
+    def cancel_during(self, path, then=None, scope=lambda client: client.protect("api")):
         async def request(client):
-            async with client.protect("api"):
+            async with scope(client):
                 pass
 
         async def work(client):
@@ -30,7 +41,7 @@ class AsyncClientTest(NodeTest):
             task.cancel()
             await asyncio.wait([task])
 
-        self.node.on(path, freeze, {})
+        self.node.on(path, freeze, then or {})
         self.run_with(work)
 
     def test_abandons_a_cancelled_call(self):
@@ -67,20 +78,15 @@ class AsyncClientTest(NodeTest):
         decision = self.run_with(lambda client: client.authorize("api"), timeout=0.1)
         self.assertEqual(decision.cause.code, "timeout")
 
-    def test_background_calls_use_the_given_transport(self):
-        paths = []
-
-        def respond(request):
-            paths.append(request.url.path)
-            return httpx.Response(200, json={})
-
-        transport = httpx.MockTransport(respond)
-        self.run_with(lambda client: client.authorize("api"), timeout=0.01, transport=transport)
-        self.assertEqual(paths, [AUTHORIZE, ABANDON])
+    def test_frees_a_reservation_that_was_cancelled_in_flight(self):
+        self.cancel_during("/v1/reserve", RESERVED, lambda client: client.reserve(Limit("slot")))
+        first, repeated = self.node.calls("/v1/reserve")
+        self.assertEqual(first, repeated)
+        self.assertEqual(self.node.wait("/v1/cancel")["reservation"], "r")
 
     def test_outlives_an_event_loop(self):
         async def last():
-            async with client:
+            async with aclosing(client):
                 return await client.authorize("api")
 
         self.node.on(AUTHORIZE, ALLOWED)

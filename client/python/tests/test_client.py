@@ -3,7 +3,7 @@
 import os
 import unittest
 import warnings
-from contextlib import suppress
+from contextlib import closing, suppress
 from unittest.mock import patch
 
 from mock_node import (
@@ -13,14 +13,14 @@ from mock_node import (
     DENIED,
     HELD,
     OUTAGE,
+    RESERVED,
     SETTLE,
     NodeTest,
     drip,
     freeze,
 )
-from tollgate import Admin, Client, Limit, RequestError
-
-RESERVED = {"decision": ALLOWED, "reservation": "r"}
+from tollgate import Client, Limit, RequestError
+from tollgate.admin import Admin
 
 
 class ClientTest(NodeTest):
@@ -34,7 +34,7 @@ class ClientTest(NodeTest):
         client = self.client()
         allowed = client.authorize("api")
         self.assertTrue(allowed)
-        self.assertEqual((allowed.identity.roles, allowed.remaining), (("admin",), 2**40))
+        self.assertEqual((allowed.identity.roles, allowed.remaining), (["admin"], 2**40))
         self.assertFalse(client.authorize("api"))
         client.close()
         self.assertEqual(list(self.node.received), [AUTHORIZE])
@@ -86,17 +86,43 @@ class ClientTest(NodeTest):
 
     def test_only_an_outage_fails_open(self):
         down = self.client(self.refusing_url(), timeout=600)
-        self.assertFalse(down.authorize("api") or down.check("daily"))
-        result = down.check("daily", fail_open=True)
+        self.assertFalse(down.authorize("api") or down.check(Limit("daily")))
+        result = down.check(Limit("daily"), fail_open=True)
         self.assertEqual((bool(result), result.outcome), (True, "unavailable"))
         self.node.on("/v1/check", (429, DENIED), (404, {"error": "unknown_limit", "message": ""}))
-        self.assertFalse(self.client().check("daily", fail_open=True))
-        self.assertRaises(RequestError, self.client().check, "daily", fail_open=True)
+        self.assertFalse(self.client().check(Limit("daily"), fail_open=True))
+        self.assertRaises(RequestError, self.client().check, Limit("daily"), fail_open=True)
+
+    def test_a_huge_value_is_refused_and_never_fails_open(self):
+        client, huge = self.client(), {"user": "é" * 2**19}
+        self.assertRaises(RequestError, client.check, Limit("daily", huge), fail_open=True)
+        self.assertRaises(RequestError, client.authorize, "api", values=huge)
+        client.close()
+        self.assertEqual(self.node.received, {})
+
+    def test_abandons_a_backlog_in_batches(self):
+        self.node.on(AUTHORIZE, {**DENIED, "in_doubt": True})
+        self.node.on(ABANDON, OUTAGE)
+        client = self.client()
+        for _ in range(70):
+            client.authorize("api")
+        self.node.on(ABANDON, {})
+        client.close()
+        batches = [call["sequences"] for call in self.node.calls(ABANDON)]
+        self.assertEqual(set().union(*batches), set(range(1, 71)))
+        self.assertIn(max(map(len, batches)), range(2, 65))
+
+    def test_a_scope_passes_on_every_exception(self):
+        self.node.on(AUTHORIZE, HELD)
+        for error in (StopIteration, StopAsyncIteration, GeneratorExit, KeyboardInterrupt):
+            with self.assertRaises(error), self.client().protect("api"):
+                raise error
+        self.assertEqual(self.ends(), [("failed", None)] * 2 + [("cancelled", None)] * 2)
 
     def test_a_check_keeps_its_idempotency_key(self):
         self.node.on("/v1/check", (429, {}), ALLOWED)
-        result = self.client().check([Limit("a", {"user": 7}), Limit("b", hits=2)])
-        self.assertEqual(result.headers, {"x-ratelimit-limit": "9"})
+        result = self.client().check(Limit("a", {"user": 7}), Limit("b", hits=2))
+        self.assertEqual(result.response.headers, {"x-ratelimit-limit": "9"})
         first, retry = self.node.calls("/v1/check")
         self.assertEqual(first, retry)
         self.assertIn("idempotency_key", first)
@@ -105,7 +131,7 @@ class ClientTest(NodeTest):
     def test_a_reservation_always_ends(self):
         self.node.on("/v1/reserve", RESERVED)
         for cost, fails in ((3, False), (0, True), (None, False), (None, True)):
-            with suppress(KeyError), self.client().reserve("tokens", hits=9) as reservation:
+            with suppress(KeyError), self.client().reserve(Limit("tokens"), hits=9) as reservation:
                 reservation.cost = cost
                 if fails:
                     raise KeyError
@@ -117,14 +143,18 @@ class ClientTest(NodeTest):
         self.node.on(AUTHORIZE, HELD)
         self.node.on("/v1/reserve", RESERVED)
         client = self.client()
-        with client.protect("api"), client.reserve("tokens"):
+        with client.protect("api"), client.reserve(Limit("tokens")):
             self.assertEqual(self.node.wait("/v1/authorize/renew", 2), {"holds": ["h"]})
             self.assertEqual(self.node.wait("/v1/extend", 2), {"reservation": "r"})
 
     def test_repeats_a_settlement_without_its_invalid_usage(self):
         self.node.on(AUTHORIZE, HELD)
         self.node.on(SETTLE, (401, {"error": "unauthenticated", "message": ""}), OUTAGE, {})
-        with suppress(KeyError), self.client() as client, client.protect("api") as decision:
+        with (
+            suppress(KeyError),
+            closing(self.client()) as client,
+            client.protect("api") as decision,
+        ):
             decision.report_usage(input=1.5, output=-1, reasoning=float("nan"))
             raise KeyError
         expected = {"ticket": "secret-ticket", "end": "failed", "usage": {"input": 2}}
@@ -171,12 +201,23 @@ class AdminTest(NodeTest):
     def test_retries_count_once_and_warnings_surface(self):
         self.node.on("/v1/credits", OUTAGE, {"balance": 5, "repeated": True, "warnings": ["who?"]})
         with self.assertLogs("tollgate"):
-            self.assertEqual(self.admin.add_credits("acme", "credits", 5).warnings, ["who?"])
+            self.assertEqual(self.admin.add_credits("acme", "credits", 5), 5)
         first, retry = self.node.calls("/v1/credits")
         self.assertEqual(first["id"], retry["id"])
 
+    def test_hides_keys(self):
+        self.node.on("/v1/keys", {"issued": {"id": "k"}, "key": "tg_secret"})
+        self.node.on("/v1/keys/tg_secret", (404, {"error": "not_found", "message": "`tg_secret`"}))
+        issued = self.admin.create_key("acme")
+        with self.assertRaises(RequestError) as caught:
+            self.admin.revoke_key(issued.key)
+        self.assertNotIn("secret", repr([issued, caught.exception]))
+
     def test_reads_every_page(self):
         row = {"limit": "daily", "of": "", "hits": 1, "held": 0, "reset_after_seconds": 1}
-        self.node.on("/v1/usage?client=a", {"limits": [{**row, "number": 5}], "next": "n"})
+        self.node.on(
+            "/v1/usage?client=a",
+            {"limits": [{**row, "number": 2**32 - 1, "number_64": 2**40}], "next": "n"},
+        )
         self.node.on("/v1/usage?client=a&after=n", {"limits": [{**row, "unlimited": True}]})
-        self.assertEqual([usage.quota for usage in self.admin.usage("a")], [5, None])
+        self.assertEqual([usage.get("number") for usage in self.admin.usage("a")], [2**40, None])

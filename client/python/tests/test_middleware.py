@@ -1,7 +1,9 @@
 """The dependency and the middleware, which must behave alike."""
 
 import asyncio
+from contextlib import aclosing
 from typing import Annotated
+from unittest.mock import patch
 
 from fastapi import (
     APIRouter,
@@ -13,18 +15,10 @@ from fastapi import (
     WebSocket,
 )
 from fastapi.responses import Response, StreamingResponse
-from mock_node import ALLOWED, AUTHORIZE, DENIED, HELD, SETTLE, NodeTest
-from tollgate import AsyncClient
-from tollgate._request import warn_of_proxy
-from tollgate.asgi import TollgateMiddleware
-from tollgate.fastapi import (
-    Decision,
-    Identity,
-    NotAllowedError,
-    Protect,
-    decision_of,
-    install,
-)
+from mock_node import ABANDON, ALLOWED, AUTHORIZE, DENIED, HELD, SETTLE, NodeTest
+from tollgate import AsyncClient, Identity
+from tollgate.fastapi import Decision, NotAllowedError, Protect, install
+from tollgate.starlette import TollgateMiddleware, _warn_of_proxy, decision_of
 
 router = APIRouter()
 
@@ -52,6 +46,20 @@ def stream(request: Request, then: str = ""):
             await asyncio.Event().wait()
 
     return StreamingResponse(chunks(), headers={"content-length": "2"})
+
+
+@router.get("/leave")
+async def leave(request: Request):
+    request.scope["leave"]()
+    await asyncio.sleep(0)
+    raise ZeroDivisionError
+
+
+@router.get("/slow")
+async def slow(request: Request):
+    request.scope["started"].set()
+    await request.scope["answered"].wait()
+    decision_of(request).report_usage(input=42)
 
 
 @router.post("/echo")
@@ -85,10 +93,10 @@ class Cases:
             first = "websocket.connect" if "type" in scope else "http.request"
             inbox.put_nowait({"type": first, "body": b"upload"})
             scope.update(path=path, query_string=query.encode(), root_path="")
-            scope["leave"] = lambda: inbox.put_nowait({"type": "http.disconnect"})
+            self.leave = scope["leave"] = lambda: inbox.put_nowait({"type": "http.disconnect"})
             if leaves:
                 scope["leave"]()
-            async with self.client:
+            async with aclosing(self.client):
                 defaults = {"type": "http", "method": "GET", "headers": []}
                 try:
                     await self.app(defaults | scope, inbox.get, send)
@@ -122,8 +130,57 @@ class Cases:
 
     def test_the_client_leaves_the_queue(self):
         self.node.on(AUTHORIZE, {**HELD, "delay_seconds": 600})
-        self.request("/ok", leaves=True)
+        # The hold is kept just before the wait begins.
+        with patch("tollgate._session.Session.keep", lambda *_: self.leave()):
+            self.request("/ok")
         self.assertEqual(self.ends(), [("not_started", None)])
+
+    def test_the_client_leaves_before_the_decision(self):
+        self.node.on(AUTHORIZE, ALLOWED, HELD)
+        self.assertEqual(self.request("/ok", leaves=True)[0]["status"], 499)
+        sent = self.request("/socket", type="websocket", leaves=True)
+        self.assertEqual(sent[0]["type"], "websocket.close")
+        self.assertEqual([call["sequences"] for call in self.node.calls(ABANDON)], [[1], [2]])
+
+    def test_the_client_leaves_before_a_failure(self):
+        self.request("/leave")
+        self.assertEqual(self.ends(), [("cancelled", None)])
+
+    def time_out(self, target, when):
+        """Responds with 503 in the handler's place once `when` returns, and lets it run on."""
+
+        def middleware(app):
+            async def run(scope, receive, send):
+                scope.update(started=asyncio.Event(), answered=asyncio.Event())
+                handler = asyncio.create_task(app(scope, receive, asyncio.Queue().put))
+                await when(scope)
+                await Response(status_code=503)(scope, receive, send)
+                scope["answered"].set()
+                await handler
+
+            return run
+
+        self.app.add_middleware(middleware)
+        return self.request(target)
+
+    def test_a_timeout_before_the_decision_is_refunded(self):
+        self.time_out("/ok", lambda scope: asyncio.sleep(0))
+        self.assertEqual((len(self.node.calls(ABANDON)), self.ends()), (1, []))
+
+    def test_a_handler_keeps_its_slot_after_a_timeout(self):
+        self.time_out("/slow", lambda scope: scope["started"].wait())
+        self.assertEqual(self.ends(), [("complete", 503)])
+        self.assertEqual(self.node.wait(SETTLE)["usage"], {"input": 42})
+
+    def test_a_repeated_route_counts_once(self):
+        self.app.add_middleware(TollgateMiddleware, protect=Protect("api", include_claims=True))
+        self.assertEqual(self.request("/ok")[0]["status"], 201)
+        self.assertEqual(len(self.node.calls(AUTHORIZE)), 1)
+
+    def test_usage_reaches_every_route(self):
+        self.app.add_middleware(TollgateMiddleware, protect=Protect("outer"))
+        self.request("/stream")
+        self.assertEqual([call["usage"] for call in self.node.calls(SETTLE)], [{"output": 7}] * 2)
 
     def test_a_queued_request_keeps_its_body(self):
         self.node.on(AUTHORIZE, {**ALLOWED, "delay_seconds": 0.01})
@@ -151,7 +208,7 @@ class Cases:
 
     def test_describes_the_raw_request(self):
         headers = [(b"cookie", b"\xff"), (b"forwarded", b"a")] * 2
-        warn_of_proxy.cache_clear()
+        _warn_of_proxy.cache_clear()
         with self.assertLogs("tollgate"):
             self.request("/ok?a=%2F", raw_path=b"/%6Fk", headers=headers, client=("::1", 1))
         call = self.node.wait(AUTHORIZE)
@@ -161,7 +218,14 @@ class Cases:
 
 class MiddlewareTest(Cases, NodeTest):
     def build(self):
-        return TollgateMiddleware(FastAPI(routes=router.routes), "api", client=self.client)
+        app = FastAPI(routes=router.routes)
+        install(app, self.client)
+        app.add_middleware(TollgateMiddleware, protect=Protect("api"))
+        return app
+
+    def test_a_repeated_route_cannot_add_options(self):
+        self.app.get("/more", dependencies=[Depends(Protect("api", values=lambda _: {}))])(ok)
+        self.assertRaisesRegex(RuntimeError, "applies twice", self.request, "/more")
 
 
 class DependencyTest(Cases, NodeTest):

@@ -7,7 +7,7 @@ import signal
 import socket
 import sys
 import time
-from contextlib import suppress
+from contextlib import aclosing, closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Annotated
 from urllib.parse import parse_qsl, urlsplit
@@ -19,15 +19,8 @@ from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, StreamingResponse
 from starlette.routing import Route
-from tollgate import (
-    Admin,
-    AsyncAdmin,
-    AsyncClient,
-    Client,
-    Decision,
-    Limit,
-    RequestError,
-)
+from tollgate import AsyncClient, Client, Decision, Limit, RequestError
+from tollgate.admin import Admin, AsyncAdmin
 from tollgate.fastapi import Protect
 from tollgate.starlette import TollgateMiddleware, decision_of, install
 
@@ -56,9 +49,9 @@ def act(action, query, decision):
     return body, int(query.get("status", 200)), headers
 
 
-def arguments(body):
+def call(method, body):
     options = {name: body[name] for name in ("hits", "fail_open") if name in body}
-    return {"limit": [Limit(**limit) for limit in body["limits"]], **options}
+    return method(*(Limit(**limit) for limit in body["limits"]), **options)
 
 
 def summary(result):
@@ -96,10 +89,10 @@ async def post(request):
         return JSONResponse(await bill_async(body))
     try:
         if request.url.path == "/check":
-            result = await client.check(**arguments(body))
+            result = await call(client.check, body)
         else:
             with suppress(HandlerError):
-                async with client.reserve(**arguments(body)) as result:
+                async with call(client.reserve, body) as result:
                     work(result, body)
     except RequestError as error:
         return JSONResponse(rejected(error))
@@ -108,7 +101,7 @@ async def post(request):
 
 async def bill_async(body):
     name = body["client"]
-    async with AsyncAdmin(**ADMIN) as admin:
+    async with aclosing(AsyncAdmin(**ADMIN)) as admin:
         await admin.upsert_client(name, tier=body["tier"])
         await admin.add_credits(name, "credits", body["credits"])
         rotated = await admin.rotate_key((await admin.create_key(name)).id)
@@ -120,7 +113,7 @@ async def bill_async(body):
 
 def bill(body):
     name = body["client"]
-    with Admin(**ADMIN) as admin:
+    with closing(Admin(**ADMIN)) as admin:
         admin.upsert_client(name, tier=body["tier"])
         admin.add_credits(name, "credits", body["credits"])
         rotated = admin.rotate_key(admin.create_key(name).id)
@@ -146,7 +139,9 @@ def starlette_app():
         return respond(request, decision_of(request))
 
     routes = [
-        Route(f"/{route}/{{action}}", get, middleware=[Middleware(TollgateMiddleware, route=route)])
+        Route(
+            f"/{route}/{{action}}", get, middleware=[Middleware(TollgateMiddleware, Protect(route))]
+        )
         for route in ROUTES
     ]
     return Starlette(routes=routes)
@@ -186,7 +181,7 @@ class Handler(BaseHTTPRequestHandler):
             with scope as decision:
                 response = self.run(action, dict(parse_qsl(url.query)), decision)
         except HandlerError:
-            response = ("", 500, decision.headers)
+            response = ("", 500, decision.response.headers)
         except RequestError as error:
             response = (json.dumps(rejected(error)), 503, {})
         except ConnectionError:
@@ -199,11 +194,11 @@ class Handler(BaseHTTPRequestHandler):
         body, status, headers = act(action, query, decision)
         decision.report_response(status, headers)
         if action == "stream":
-            self.start(status, {**decision.headers, "connection": "close"})
+            self.start(status, {**decision.response.headers, "connection": "close"})
             while True:
                 self.wfile.write(b"line\n")
                 time.sleep(LINE_SECONDS)
-        return json.dumps(body), status, {**decision.headers, **headers}
+        return json.dumps(body), status, {**decision.response.headers, **headers}
 
     def do_POST(self):
         client = self.server.tollgate
@@ -212,9 +207,9 @@ class Handler(BaseHTTPRequestHandler):
             if self.path == "/billing":
                 result = bill(body)
             elif self.path == "/check":
-                result = summary(client.check(**arguments(body)))
+                result = summary(call(client.check, body))
             else:
-                with suppress(HandlerError), client.reserve(**arguments(body)) as reservation:
+                with suppress(HandlerError), call(client.reserve, body) as reservation:
                     work(reservation, body)
                 result = summary(reservation)
         except RequestError as error:
@@ -237,7 +232,7 @@ class Server(ThreadingHTTPServer):
 
 
 def serve_blocking():
-    with Server(("127.0.0.1", 0), Handler) as server, Client(**OPTIONS) as server.tollgate:
+    with Server(("127.0.0.1", 0), Handler) as server, closing(Client(**OPTIONS)) as server.tollgate:
         print(server.server_port, flush=True)
         server.serve_forever()
 

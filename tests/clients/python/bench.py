@@ -7,6 +7,7 @@ import os
 import secrets
 import statistics
 import time
+from contextlib import aclosing, closing
 
 import httpx
 from tollgate import AsyncClient, Client
@@ -49,7 +50,7 @@ async def compare(name, client, bare):
 
 
 async def blocking():
-    with Client() as tollgate, httpx.Client(**BARE) as http:
+    with closing(Client()) as tollgate, httpx.Client(**BARE) as http:
 
         async def client():
             return tollgate.authorize(**REQUEST).outcome
@@ -61,7 +62,7 @@ async def blocking():
 
 
 async def asynchronous():
-    async with AsyncClient() as tollgate, httpx.AsyncClient(**BARE) as http:
+    async with aclosing(AsyncClient()) as tollgate, httpx.AsyncClient(**BARE) as http:
 
         async def client():
             return (await tollgate.authorize(**REQUEST)).outcome

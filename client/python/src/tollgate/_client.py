@@ -1,4 +1,4 @@
-"""The blocking and async clients. Their rules are in `_decisions`."""
+"""The clients of the decision API."""
 
 from __future__ import annotations
 
@@ -6,36 +6,30 @@ import asyncio
 import os
 import ssl
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
-from typing import TYPE_CHECKING
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Any, TypeVar
 
-import anyio
 import httpx
 
-from ._decisions import Decisions, Limit, RequestParts, check_body
-from ._drivers import AsyncDriver, Driver, tls_context
-from ._endpoints import Endpoints, Steps
-from ._errors import Reporter, TollgateError
-from ._results import CheckResult, Decision, End, Reservation
-from ._session import FLUSH_SECONDS
+from . import _wire
+from ._endpoints import Call, Endpoints
+from ._errors import Reporter, TollgateError, UnavailableError
+from ._io import blocking, blocking_scope
+from ._results import CLIENT_LEFT, UNAVAILABLE, CheckResult, Decision, End, Reservation
+from ._session import FLUSH_SECONDS, Session, is_final
+from ._wire import Limit, RequestParts
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing_extensions import Unpack
+
+C = TypeVar("C", bound=CheckResult)
+
+# Tollgate forgets an idempotency key after this time, so a later retry would count again.
+IDEMPOTENCY_SECONDS = 10.0
 
 
-class Client:
-    """Calls Tollgate's decision API. Create one, and share it between threads.
-
-    Args:
-        endpoints: The nodes' HTTP listeners. Default: `TOLLGATE_URL`, or http://127.0.0.1:8080.
-        token: This service's token. Default: `TOLLGATE_TOKEN`.
-        timeout: The seconds that one call may take, with all its retries.
-        on_error: Receives errors that are not raised, on any thread. Default: a throttled log line.
-        ssl_context: For a private CA or a client certificate.
-        transport: Replaces the client's own connections. You close it.
-    """
-
+class BaseClient:
     def __init__(
         self,
         endpoints: str | Sequence[str] | None = None,
@@ -44,215 +38,196 @@ class Client:
         timeout: float = 2.0,
         on_error: Callable[[TollgateError], object] | None = None,
         ssl_context: ssl.SSLContext | None = None,
-        transport: httpx.BaseTransport | None = None,
     ) -> None:
-        nodes = configure(endpoints, token, timeout)
-        self._driver = Driver(tls_context(nodes, ssl_context), transport)
-        self._decisions = Decisions(nodes, Reporter(on_error), self._driver.run)
+        """Creates a client, which connects at its first call.
 
-    def authorize(self, route: str | None = None, **request: Unpack[RequestParts]) -> Decision:
-        """Verifies a request's credentials, applies its route's policies and charges its limits.
-
-        Concurrency limits, queues and costs from the response need `protect` instead.
+        Args:
+            endpoints: The nodes' HTTP listeners. Default: `TOLLGATE_URL`, or http://127.0.0.1:8080.
+            token: This service's token. Default: `TOLLGATE_TOKEN`.
+            timeout: The seconds that one call may take, with all its retries.
+            on_error: Receives errors that are not raised, on any thread. Default: a throttled log.
+            ssl_context: For a private CA or a client certificate.
         """
-        return self._driver.run(self._decisions.authorize(route, request, can_hold=False))
+        if endpoints is None:
+            endpoints = os.environ.get("TOLLGATE_URL") or "http://127.0.0.1:8080"
+        token = os.environ.get("TOLLGATE_TOKEN", "") if token is None else token
+        self._nodes = Endpoints(endpoints, token, timeout, ssl_context)
+        self._io = self._nodes.blocking_io if isinstance(self, Client) else self._nodes.async_io
+        self._keyed_timeout = min(timeout, IDEMPOTENCY_SECONDS)
+        self._report = Reporter(on_error)
+        self._sessions: dict[int, Session] = {}
 
-    @contextmanager
-    def protect(
-        self, route: str | None = None, **request: Unpack[RequestParts]
-    ) -> Iterator[Decision]:
-        """Authorizes a request, waits for its turn, and holds its slots until the block ends.
+    @property
+    def _session(self) -> Session:
+        # By process ID, because servers such as uWSGI fork without running Python's hooks.
+        if (pid := os.getpid()) not in self._sessions:
+            self._sessions.setdefault(pid, Session(self._nodes, self._report))
+        return self._sessions[pid]
 
-        The block runs for every outcome, so test the decision first.
-        """
-        decision = self._driver.run(self._decisions.authorize(route, request, can_hold=True))
-        end: End = "not_started"
-        try:
-            if decision._delay_seconds > 0:
-                time.sleep(decision._delay_seconds)
-            end = "cancelled"
-            yield decision
-            end = "complete"
-        except Exception as error:
-            end = "cancelled" if has_client_left(decision, error) else "failed"
-            raise
-        finally:
-            self._driver.run(self._decisions.settle(decision, end))
-
-    def check(
+    async def _authorize(
         self,
-        limit: str | Limit | Sequence[Limit],
-        values: Mapping[str, str | int] | None = None,
-        *,
-        hits: int = 1,
-        fail_open: bool = False,
-    ) -> CheckResult:
-        """Spends hits of all the limits, or of none. With `fail_open`, an outage is true."""
-        body = check_body(limit, values, hits)
-        return self._driver.run(self._decisions.check(body, fail_open=fail_open))
-
-    def peek(
-        self,
-        limit: str | Limit | Sequence[Limit],
-        values: Mapping[str, str | int] | None = None,
-        *,
-        hits: int = 1,
-    ) -> CheckResult:
-        """Returns the result of a check without spending."""
-        return self._driver.run(self._decisions.peek(check_body(limit, values, hits)))
-
-    @contextmanager
-    def reserve(
-        self,
-        limit: str | Limit | Sequence[Limit],
-        values: Mapping[str, str | int] | None = None,
-        *,
-        hits: int = 1,
-        fail_open: bool = False,
-    ) -> Iterator[Reservation]:
-        """Holds hits or slots until the block ends, then charges the reservation's `cost`.
-
-        Without a cost it charges `hits`, or nothing after an exception. The block runs for every
-        outcome, so test the reservation first.
-        """
-        body = check_body(limit, values, hits)
-        reservation = self._driver.run(self._decisions.reserve(body, fail_open=fail_open))
-        default_cost = None
-        try:
-            yield reservation
-            default_cost = body["hits"]
-        finally:
-            self._driver.run(self._decisions.release(reservation, default_cost))
-
-    def close(self, timeout: float = FLUSH_SECONDS) -> None:
-        """Waits at most `timeout` seconds for queued reports, and closes idle connections."""
-        self._decisions.session.flush(timeout)
-        self._driver.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *exception: object) -> None:
-        self.close()
-
-
-class AsyncClient:
-    """`Client` for asyncio, with the same arguments. You can create it before the event loop."""
-
-    def __init__(
-        self,
-        endpoints: str | Sequence[str] | None = None,
-        *,
-        token: str | None = None,
-        timeout: float = 2.0,
-        on_error: Callable[[TollgateError], object] | None = None,
-        ssl_context: ssl.SSLContext | None = None,
-        transport: httpx.AsyncBaseTransport | None = None,
-    ) -> None:
-        nodes = configure(endpoints, token, timeout)
-        self._driver = AsyncDriver(tls_context(nodes, ssl_context), transport)
-        self._decisions = Decisions(nodes, Reporter(on_error), self._driver.run_from_thread)
-
-    async def authorize(
-        self, route: str | None = None, **request: Unpack[RequestParts]
+        route: str | None,
+        parts: RequestParts,
+        can_hold: bool,
+        is_wanted: Callable[[], Awaitable[bool]] | None = None,
     ) -> Decision:
+        decision = Decision("unavailable", UNAVAILABLE)
+
+        def parse(response: httpx.Response, data: Any) -> Decision:
+            nonlocal decision
+            decision = _wire.parse_decision(response, data)
+            call.in_doubt += bool(data.get("in_doubt"))
+            if decision.cause and data.get("retryable"):
+                # This attempt fails, but it had a verdict.
+                call.in_doubt -= 1
+                raise decision.cause
+            return decision
+
+        body = _wire.authorize_body(route, parts, can_hold)
+        body["attempt"] = attempt = self._session.begin()
+        query = str(body.get("path")).partition("?")[2]
+        private = (attempt["session"], query, *body.get("headers", {}).values())
+        call = Call("/v1/authorize", body, parse, private)
+        try:
+            await self._nodes.call(self._io, call, self._nodes.timeout)
+            if decision and is_wanted:
+                # Unless the request is still wanted, the call is abandoned, which refunds it.
+                allowed, decision = decision, Decision("denied", CLIENT_LEFT)
+                call.in_doubt += 1
+                if await is_wanted():
+                    decision = allowed
+        except UnavailableError as error:
+            decision.cause = decision.cause or error
+        finally:
+            self._session.end(attempt["sequence"], abandon=call.in_doubt > 0 and not decision)
+        if decision.cause:
+            self._report(decision.cause)
+        if decision._hold:
+            self._session.keep(self._session.holds, decision._hold.id)
+        return decision
+
+    async def _settle(self, decision: Decision, end: End) -> None:
+        if hold := decision._hold:
+            decision._hold = None
+            self._session.holds.discard(hold.id)
+            body = _wire.settlement(decision, hold, end)
+            await self._deliver(Call("/v1/authorize/settle", body, secrets=[hold.ticket]))
+
+    async def _decide(self, call: Call, kind: type[C], fail_open: bool) -> C:
+        try:
+            result: C = await self._nodes.call(self._io, call, self._keyed_timeout)
+            return result
+        except UnavailableError as error:
+            self._report(error)
+            if fail_open:
+                return kind("unavailable", cause=error, failed_open=True)
+            return kind("unavailable", UNAVAILABLE, cause=error)
+
+    def _cancel(self, response: httpx.Response, data: Any) -> None:
+        if id := _wire.parse_reservation(response, data)._id:
+            self._session.enqueue(Call("/v1/cancel", _wire.keyed(reservation=id)))
+
+    async def _deliver(self, call: Call) -> None:
+        """Reports the end of some work. After an outage or `Task.cancel`, the thread does."""
+        is_done = False
+        try:
+            # Starlette's cancellation repeats at every `await`.
+            with self._io.shield():
+                await self._nodes.call(self._io, call, self._keyed_timeout)
+            is_done = True
+        except TollgateError as error:
+            is_done = is_final(error)
+            self._report(error)
+        finally:
+            if not is_done:
+                self._session.enqueue(call)
+
+
+class AsyncClient(BaseClient):
+    """Calls Tollgate from asyncio. Create one, even before the event loop, and share it."""
+
+    async def authorize(self, route: str | None = None, **parts: Unpack[RequestParts]) -> Decision:
         """Verifies a request's credentials, applies its route's policies and charges its limits.
 
         Concurrency limits, queues and costs from the response need `protect` instead.
         """
-        return await self._driver.run(self._decisions.authorize(route, request, can_hold=False))
+        return await self._authorize(route, parts, can_hold=False)
 
     @asynccontextmanager
     async def protect(
-        self, route: str | None = None, **request: Unpack[RequestParts]
+        self, route: str | None = None, **parts: Unpack[RequestParts]
     ) -> AsyncIterator[Decision]:
         """Authorizes a request, waits for its turn, and holds its slots until the block ends.
 
         The block runs for every outcome, so test the decision first.
         """
-        decision = await self._driver.run(self._decisions.authorize(route, request, can_hold=True))
+        decision = await self._authorize(route, parts, can_hold=True)
         end: End = "not_started"
         try:
             if decision._delay_seconds > 0:
-                await asyncio.sleep(decision._delay_seconds)
+                await self._io.sleep(decision._delay_seconds)
             end = "cancelled"
             yield decision
             end = "complete"
         except Exception as error:
-            end = "cancelled" if has_client_left(decision, error) else "failed"
+            # Before the response begins, a broken connection is one of the handler's own.
+            if decision._status is None or not isinstance(error, ConnectionError):
+                end = "failed"
             raise
         finally:
-            await self._run_shielded(self._decisions.settle(decision, end))
+            await self._settle(decision, end)
 
-    async def check(
-        self,
-        limit: str | Limit | Sequence[Limit],
-        values: Mapping[str, str | int] | None = None,
-        *,
-        hits: int = 1,
-        fail_open: bool = False,
-    ) -> CheckResult:
+    async def check(self, *limits: Limit, hits: int = 1, fail_open: bool = False) -> CheckResult:
         """Spends hits of all the limits, or of none. With `fail_open`, an outage is true."""
-        body = check_body(limit, values, hits)
-        return await self._driver.run(self._decisions.check(body, fail_open=fail_open))
-
-    async def peek(
-        self,
-        limit: str | Limit | Sequence[Limit],
-        values: Mapping[str, str | int] | None = None,
-        *,
-        hits: int = 1,
-    ) -> CheckResult:
-        """Returns the result of a check without spending."""
-        return await self._driver.run(self._decisions.peek(check_body(limit, values, hits)))
+        call = Call("/v1/check", _wire.check_body(limits, hits), _wire.parse_check)
+        return await self._decide(call, CheckResult, fail_open)
 
     @asynccontextmanager
     async def reserve(
-        self,
-        limit: str | Limit | Sequence[Limit],
-        values: Mapping[str, str | int] | None = None,
-        *,
-        hits: int = 1,
-        fail_open: bool = False,
+        self, *limits: Limit, hits: int = 1, fail_open: bool = False
     ) -> AsyncIterator[Reservation]:
         """Holds hits or slots until the block ends, then charges the reservation's `cost`.
 
         Without a cost it charges `hits`, or nothing after an exception. The block runs for every
         outcome, so test the reservation first.
         """
-        body = check_body(limit, values, hits)
-        reservation = await self._driver.run(self._decisions.reserve(body, fail_open=fail_open))
-        default_cost = None
+        call = Call("/v1/reserve", _wire.check_body(limits, hits), _wire.parse_reservation)
+        expires = time.monotonic() + IDEMPOTENCY_SECONDS
+        reservation = Reservation("unavailable")
+        try:
+            reservation = await self._decide(call, Reservation, fail_open)
+        finally:
+            if call.in_doubt and reservation.outcome == "unavailable":
+                # Tollgate may hold the hits. A repetition returns the ID that cancels them.
+                self._session.enqueue(Call(call.path, call.body, self._cancel, expires=expires))
+        if not reservation._id:
+            yield reservation
+            return
+        self._session.keep(self._session.reservations, reservation._id)
+        body = _wire.keyed(reservation=reservation._id)
         try:
             yield reservation
-            default_cost = body["hits"]
+            body["hits"] = hits
         finally:
-            await self._run_shielded(self._decisions.release(reservation, default_cost))
+            self._session.reservations.discard(reservation._id)
+            if (cost := _wire.count(reservation.cost)) is not None:
+                body["hits"] = cost
+            await self._deliver(Call("/v1/commit" if "hits" in body else "/v1/cancel", body))
 
     async def aclose(self, timeout: float = FLUSH_SECONDS) -> None:
         """Waits at most `timeout` seconds for queued reports, and closes idle connections."""
-        await asyncio.to_thread(self._decisions.session.flush, timeout)
-        await self._driver.close()
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *exception: object) -> None:
-        await self.aclose()
-
-    async def _run_shielded(self, steps: Steps[None]) -> None:
-        # Starlette's cancellation repeats at every `await`. `Task.cancel` passes this shield, and
-        # leaves the report to the background thread.
-        with anyio.CancelScope(shield=True):
-            await self._driver.run(steps)
+        await asyncio.to_thread(self._session.close, timeout)
+        await self._nodes.async_io.aclose()
 
 
-def configure(urls: str | Sequence[str] | None, token: str | None, timeout: float) -> Endpoints:
-    if urls is None:
-        urls = os.environ.get("TOLLGATE_URL") or "http://127.0.0.1:8080"
-    return Endpoints(urls, os.environ.get("TOLLGATE_TOKEN") if token is None else token, timeout)
+class Client(BaseClient):
+    """Calls Tollgate from blocking code. Create one, and share it between threads."""
 
+    authorize = blocking(AsyncClient.authorize)
+    protect = blocking_scope(AsyncClient.protect)
+    check = blocking(AsyncClient.check)
+    reserve = blocking_scope(AsyncClient.reserve)
 
-def has_client_left(decision: Decision, error: Exception) -> bool:
-    """Before the response begins, a broken connection is one of the handler's own."""
-    return decision._status is not None and isinstance(error, ConnectionError)
+    def close(self, timeout: float = FLUSH_SECONDS) -> None:
+        """Waits at most `timeout` seconds for queued reports, and closes idle connections."""
+        self._session.close(timeout)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from ._errors import TollgateError
 
-Outcome = Literal["allowed", "denied", "unavailable"]
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
 End = Literal["complete", "failed", "cancelled", "not_started"]
 
 
@@ -22,10 +24,10 @@ class Identity:
     client: str | None = None
     key_id: str | None = None
     tier: str | None = None
-    roles: tuple[str, ...] = ()
-    scopes: tuple[str, ...] = ()
+    roles: Sequence[str] = ()
+    scopes: Sequence[str] = ()
     anonymous: bool = False
-    claims: Mapping[str, Any] = field(default_factory=dict, repr=False, hash=False)
+    claims: Mapping[str, Any] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True)
@@ -48,23 +50,27 @@ class Response:
     body: str = ""
 
 
+# Nobody reads this response. 499 is nginx's status for the access log.
+CLIENT_LEFT = Response(499)
+UNAVAILABLE = Response(
+    503,
+    {"content-type": "application/json", "retry-after": "1"},
+    '{"error":"unavailable","message":"Try again later."}',
+)
+
+
 @dataclass
 class Result:
     """One of three outcomes. It is true only if the work may proceed."""
 
-    outcome: Outcome
-    statuses: tuple[LimitStatus, ...] = ()
+    outcome: Literal["allowed", "denied", "unavailable"]
     response: Response = field(default_factory=Response)
+    statuses: tuple[LimitStatus, ...] = ()
     cause: TollgateError | None = None
     """Why the outcome is `unavailable`."""
 
     def __bool__(self) -> bool:
         return self.outcome == "allowed"
-
-    @property
-    def headers(self) -> Mapping[str, str]:
-        """The rate-limit headers for your response."""
-        return self.response.headers
 
     @property
     def remaining(self) -> int | None:
@@ -102,6 +108,17 @@ class Hold:
     reads: tuple[str, ...]
 
 
+class Usage(TypedDict, total=False):
+    """Tokens, or other units. The cache's are parts of `input`, and `reasoning` of `output`."""
+
+    input: int | None
+    output: int | None
+    cache_read: int | None
+    cache_write: int | None
+    reasoning: int | None
+    model: str | None
+
+
 @dataclass
 class Decision(Result):
     """The verdict on a request. It is true if the request is allowed; otherwise send `response`."""
@@ -117,26 +134,11 @@ class Decision(Result):
     _usage: dict[str, object] = field(default_factory=dict, repr=False)
     _values: dict[str, str] = field(default_factory=dict, repr=False)
 
-    def report_usage(
-        self,
-        *,
-        input: int | None = None,
-        output: int | None = None,
-        cache_read: int | None = None,
-        cache_write: int | None = None,
-        reasoning: int | None = None,
-        model: str | None = None,
-    ) -> None:
+    def report_usage(self, **usage: Unpack[Usage]) -> None:
         """Sets the request's usage so far. Each number replaces its earlier value."""
-        usage = {
-            "input": input,
-            "output": output,
-            "cache_read": cache_read,
-            "cache_write": cache_write,
-            "reasoning": reasoning,
-            "model": model,
-        }
-        self._usage = self._usage | {k: v for k, v in usage.items() if v is not None}
+        if unknown := usage.keys() - Usage.__optional_keys__:
+            raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
+        self._usage |= {k: v for k, v in usage.items() if v is not None}
 
     def report_values(self, values: Mapping[str, object]) -> None:
         """Sets parts of the response that costs read, such as `body:/pages`."""

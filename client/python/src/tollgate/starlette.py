@@ -1,28 +1,30 @@
-"""Connects a Starlette or FastAPI application to Tollgate."""
+"""Protects the routes of a Starlette or FastAPI application."""
 
 from __future__ import annotations
 
-from functools import partial
+import functools
+import inspect
+import ipaddress
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote
 
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
 from starlette.middleware.errors import ServerErrorMiddleware
 from starlette.requests import HTTPConnection
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ._client import AsyncClient
-from ._exchange import SCOPE_KEY, App, Receive, Scope, Send, observe, refuse
+from ._errors import log
+from ._exchange import SCOPE_KEY, observe, refuse
 from ._results import Decision
-from .asgi import TollgateMiddleware
+from ._wire import RequestParts, join_headers, parse_ip, text
 
-__all__ = ["NotAllowedError", "TollgateMiddleware", "decision_of", "install"]
+__all__ = ["NotAllowedError", "Protect", "TollgateMiddleware", "decision_of", "install"]
 
-
-class NotAllowedError(Exception):
-    """Stops a request in a dependency. Tollgate's response is sent, unless you handle this."""
-
-    def __init__(self, decision: Decision) -> None:
-        super().__init__(decision)
-        self.decision = decision
+Values = Mapping[str, "str | int"]
 
 
 def install(app: Starlette, client: AsyncClient | None = None) -> AsyncClient:
@@ -34,13 +36,13 @@ def install(app: Starlette, client: AsyncClient | None = None) -> AsyncClient:
         raise RuntimeError("the application has started; call install(app) where you create it")
     app.state.tollgate = client = client or AsyncClient()
     # Innermost, so that denials pass through the user's middleware, such as that for CORS.
-    app.user_middleware.append(Middleware(_HandlerErrorMiddleware))
+    app.user_middleware.append(Middleware(_HandlerMiddleware))
     build = app.build_middleware_stack
 
-    def build_observed() -> App:
+    def build_observed() -> ASGIApp:
         # `add_middleware` would not see the page for an unhandled exception. OpenTelemetry
         # instruments a stack only if it starts with `ServerErrorMiddleware`.
-        return ServerErrorMiddleware(partial(observe, build(), client))
+        return ServerErrorMiddleware(functools.partial(observe, build(), client))
 
     app.build_middleware_stack = build_observed  # type: ignore[method-assign]
     return client
@@ -48,24 +50,137 @@ def install(app: Starlette, client: AsyncClient | None = None) -> AsyncClient:
 
 def decision_of(request: HTTPConnection) -> Decision:
     """Returns the decision on a protected request or WebSocket."""
-    decision = getattr(request.state, "tollgate", None)
-    if isinstance(decision, Decision):
+    if isinstance(decision := getattr(request.state, "tollgate", None), Decision):
         return decision
-    raise RuntimeError(
-        "the request has no decision; add TollgateMiddleware or Protect to its route"
-    )
+    raise RuntimeError("the request has no decision; protect its route")
 
 
-class _HandlerErrorMiddleware:
-    def __init__(self, app: App) -> None:
-        self.app = app
+class NotAllowedError(Exception):
+    """Stops a request in a dependency. Tollgate's response is sent, unless you handle this."""
+
+    def __init__(self, decision: Decision) -> None:
+        super().__init__(decision)
+        self.decision = decision
+
+
+@dataclass(frozen=True)
+class Protect:
+    """`Depends(Protect("api"))` runs a handler only if it is allowed, and gives it the `Decision`.
+
+    A route counts a request once, however often it is applied.
+
+    Args:
+        route: The route's ID. Without it, the method, host and path select the route.
+        values: Returns a request's `body:/POINTER` and `context:NAME` values. It can be async.
+        ip: Returns a request's client address. Default: `request.client.host`.
+        include_claims: Whether the identity has the token's claims.
+    """
+
+    route: str | None = None
+    values: Callable[[Any], Values | Awaitable[Values]] | None = None
+    ip: Callable[[Any], str | None] | None = None
+    include_claims: bool = False
+
+    async def __call__(self, request: HTTPConnection) -> Decision:
+        if SCOPE_KEY not in request.scope or not hasattr(request.app.state, "tollgate"):
+            raise RuntimeError("Tollgate needs install(app), also on a mounted application")
+        client = request.app.state.tollgate
+        decided = request.scope.setdefault("tollgate.decided", {}).setdefault(client, {})
+        options = (self.values, self.ip, self.include_claims)
+        if self.route not in decided:
+            parts = await self._describe(request)
+            decision = await request.scope[SCOPE_KEY].admit(client, self.route, parts)
+            decided[self.route] = decided[decision.route or self.route] = (decision, options)
+        decision, first_options = decided[self.route]
+        # Ignoring the options could skip a limit, and a second decision would charge twice.
+        if any(own and own != first for own, first in zip(options, first_options)):
+            raise RuntimeError(f"route {self.route!r} applies twice; give its options to the first")
+        request.state.tollgate = decision
+        if not decision:
+            raise NotAllowedError(decision)
+        return decision_of(request)
+
+    # Older versions of FastAPI cannot resolve the postponed annotations of a callable object.
+    __call__.__annotations__.update({"request": HTTPConnection, "return": Decision})
+
+    async def _describe(self, request: HTTPConnection) -> RequestParts:
+        scope = request.scope
+        headers = join_headers(scope["headers"])
+        # Some servers leave the query in `raw_path`.
+        path = text(scope.get("raw_path") or quote(scope["path"])).partition("?")[0]
+        if scope.get("query_string"):
+            path += "?" + text(scope["query_string"])
+        values = self.values(request) if self.values else None
+        return {
+            "method": scope.get("method", "GET"),
+            "scheme": "https" if scope.get("scheme") in ("https", "wss") else "http",
+            "host": headers.get("host"),
+            "path": path,
+            "headers": headers,
+            "ip": self.ip(request) if self.ip else _client_ip(scope, headers),
+            "values": await values if inspect.isawaitable(values) else values,
+            "include_claims": self.include_claims,
+        }
+
+
+@dataclass(eq=False)
+class TollgateMiddleware:
+    """Passes on only the requests and WebSockets that `protect` allows. See `decision_of`."""
+
+    app: ASGIApp
+    protect: Protect
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
-            await self.app(scope, receive, send)
+            if scope["type"] != "lifespan":
+                await self.protect(HTTPConnection(scope))
         except NotAllowedError as error:
             await refuse(scope, send, error.decision.response)
+        else:
+            await self.app(scope, receive, send)
+
+
+@dataclass(eq=False)
+class _HandlerMiddleware:
+    """Tells the exchange what the handler does, which the user's middleware can hide."""
+
+    app: ASGIApp
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        async def respond(message: Message) -> None:
+            exchange.is_handling = False
+            # `BaseHTTPMiddleware` can end an aborted or broken stream as if it were complete.
+            exchange.is_streaming = message.get("more_body", message["type"].endswith(".start"))
+            await send(message)
+
+        if scope["type"] == "lifespan":
+            return await self.app(scope, receive, send)
+        exchange = scope[SCOPE_KEY]
+        exchange.is_handling = True
+        try:
+            await self.app(scope, receive, respond)
+        except NotAllowedError as error:
+            await refuse(scope, respond, error.decision.response)
         except Exception:
-            # `BaseHTTPMiddleware` can end a broken stream as if it were complete.
-            scope[SCOPE_KEY].has_failed = True
+            exchange.has_failed = True
             raise
+        finally:
+            exchange.is_handling = False
+
+
+def _client_ip(scope: Scope, headers: Mapping[str, str]) -> str | None:
+    ip = parse_ip(scope["client"][0]) if scope.get("client") else None
+    forwarded = headers.get("x-forwarded-for", "") + headers.get("forwarded", "")
+    # A server that trusts the proxy takes the address from these headers.
+    if forwarded and (not ip or (ip not in forwarded and not ipaddress.ip_address(ip).is_global)):
+        _warn_of_proxy()
+    return ip
+
+
+@functools.cache
+def _warn_of_proxy() -> None:
+    log.warning(
+        "A request has X-Forwarded-For or Forwarded, but its address is the proxy's, so all "
+        "clients share Tollgate's limits by `ip`. Make the server trust the proxy, as with "
+        "uvicorn's --forwarded-allow-ips, or pass a function as `ip`."
+    )
