@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"math"
 	"net/http"
 	"net/url"
 	"time"
@@ -17,21 +16,11 @@ type Admin struct{ nodes *nodes }
 // NewAdmin returns a client of the admin listener, by default at http://127.0.0.1:6070. Give it a
 // token with the role `billing`, by [WithToken]. It does not read the environment.
 func NewAdmin(options ...Option) (*Admin, error) {
-	nodes, err := newNodes(config{
-		endpoints: []string{"http://127.0.0.1:6070"},
-		timeout:   10 * time.Second,
-		bytesMax:  16 << 20,
-	}, options)
-	if err != nil {
+	n := &nodes{endpoints: []string{"http://127.0.0.1:6070"}, timeout: 10 * time.Second, bytesMax: 16 << 20}
+	if err := n.configure(options); err != nil {
 		return nil, err
 	}
-	return &Admin{nodes}, nil
-}
-
-// Close releases the connections, and returns nil.
-func (a *Admin) Close() error {
-	a.nodes.close()
-	return nil
+	return &Admin{n}, nil
 }
 
 // UpsertClient creates or changes a customer's record. Read its Warnings: an unknown tier is one.
@@ -44,33 +33,36 @@ func (a *Admin) UpsertClient(ctx context.Context, name string, change ClientChan
 // CreateKey issues an API key.
 func (a *Admin) CreateKey(ctx context.Context, request KeyRequest) (IssuedKey, error) {
 	request.IdempotencyKey = cmp.Or(request.IdempotencyKey, randomID())
-	body := struct {
-		KeyRequest
-		Expires int64 `json:"expires_seconds,omitempty"`
-	}{request, wholeSeconds(request.ExpiresIn)}
-	return fetch[IssuedKey](ctx, a, call{path: "/v1/keys", body: body}, "key")
+	return fetch[IssuedKey](ctx, a, call{path: "/v1/keys", body: request}, "key")
 }
 
 // RotateKey gives an API key a new secret.
 func (a *Admin) RotateKey(ctx context.Context, id string, rotation Rotation) (IssuedKey, error) {
-	body := map[string]any{"idempotency_key": cmp.Or(rotation.IdempotencyKey, randomID())}
-	if rotation.Overlap != nil {
-		body["overlap_seconds"] = wholeSeconds(*rotation.Overlap)
-	}
-	c := call{path: "/v1/keys/" + url.PathEscape(id) + "/rotate", body: body}
-	return fetch[IssuedKey](ctx, a, c, "key")
+	rotation.IdempotencyKey = cmp.Or(rotation.IdempotencyKey, randomID())
+	return a.changeKey(ctx, id, call{path: "/rotate", body: rotation}, "key")
 }
 
 // RevokeKey invalidates an API key permanently.
 func (a *Admin) RevokeKey(ctx context.Context, id string) error {
-	body := map[string]any{"status": "revoked"}
-	c := call{method: http.MethodPatch, path: "/v1/keys/" + url.PathEscape(id), body: body}
-	_, err := fetch[struct{}](ctx, a, c, "after")
+	_, err := a.changeKey(ctx, id, call{method: http.MethodPatch, body: object{"status": "revoked"}}, "after")
 	return err
 }
 
-// ListKeys returns all API keys of a client, or of every client if the name is empty.
+// changeKey keeps a secret that was passed as the ID out of URLs and errors.
+func (a *Admin) changeKey(ctx context.Context, id string, c call, required string) (IssuedKey, error) {
+	const idBytesMax = 10 // also for an imported key
+	if len(id) > idBytesMax {
+		return IssuedKey{}, mistake("the key's ID is too long; pass Key.ID, not the secret")
+	}
+	c.path = "/v1/keys/" + url.PathEscape(id) + c.path
+	return fetch[IssuedKey](ctx, a, c, required)
+}
+
+// ListKeys returns all API keys of a client.
 func (a *Admin) ListKeys(ctx context.Context, client string) ([]Key, error) {
+	if client == "" {
+		return nil, mistake("the client's name is empty; pass the customer whose keys to list")
+	}
 	all, err := a.list(ctx, "/v1/keys", map[string]string{"client": client}, "keys")
 	return all.Keys, err
 }
@@ -133,9 +125,4 @@ func fetch[T any](ctx context.Context, a *Admin, c call, required string) (T, er
 	}
 	err := a.nodes.do(ctx, c)
 	return result, err
-}
-
-// wholeSeconds rounds away from 0, which as an expiry means never.
-func wholeSeconds(d time.Duration) int64 {
-	return int64(math.Copysign(math.Ceil(d.Abs().Seconds()), float64(d)))
 }

@@ -17,34 +17,29 @@ type ClientChange struct {
 
 // A ClientRecord is a customer's plan.
 type ClientRecord struct {
-	Name       string            `json:"name"`
-	Tier       string            `json:"tier"`
-	BillingDay int               `json:"billing_day"`
-	Status     string            `json:"status"`
-	Labels     map[string]string `json:"labels"`
-	Limits     map[string]string `json:"limits"`
-	Providers  []string          `json:"providers"`
-	Warnings   []string          `json:"warnings"`
+	ClientChange
+	Name     string   `json:"name"`
+	Warnings []string `json:"warnings"`
 }
 
 // A KeyRequest describes a new API key. Only Client is required.
 type KeyRequest struct {
-	Client    string            `json:"client"`
-	Name      string            `json:"name,omitempty"`
-	User      string            `json:"user,omitempty"`
-	Tier      string            `json:"tier,omitempty"`
-	Roles     []string          `json:"roles,omitempty"`
-	Scopes    []string          `json:"scopes,omitempty"`
-	Limits    map[string]string `json:"limits,omitempty"` // the key's own quotas
-	ExpiresIn time.Duration     `json:"-"`                // 0 means never
+	Client         string            `json:"client"`
+	Name           string            `json:"name,omitempty"`
+	User           string            `json:"user,omitempty"`
+	Tier           string            `json:"tier,omitempty"`
+	Roles          []string          `json:"roles,omitempty"`
+	Scopes         []string          `json:"scopes,omitempty"`
+	Limits         map[string]string `json:"limits,omitempty"`          // the key's own quotas
+	ExpiresSeconds int64             `json:"expires_seconds,omitempty"` // 0 means never
 	// IdempotencyKey, such as an order's ID, makes your own repeats return the same key.
 	IdempotencyKey string `json:"idempotency_key"`
 }
 
 // A Rotation has the optional settings of [Admin.RotateKey].
 type Rotation struct {
-	Overlap        *time.Duration // how long the old secret stays valid; default: one day
-	IdempotencyKey string         // makes your own repeats return the same secret
+	OverlapSeconds *int64 `json:"overlap_seconds,omitempty"` // of the old secret; default: one day
+	IdempotencyKey string `json:"idempotency_key"`           // makes your repeats return one secret
 }
 
 // A Key is an API key without its secret.

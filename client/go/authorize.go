@@ -1,9 +1,10 @@
 package tollgate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"net/http"
+	"time"
 )
 
 // Authorize verifies a request's credentials, applies its route's policies, and charges its limits.
@@ -20,85 +21,96 @@ func (c *Client) Authorize(ctx context.Context, request Request) (*Decision, err
 func (c *Client) Guard(
 	ctx context.Context, request Request, work func(context.Context, *Decision) error,
 ) (*Decision, error) {
-	decision, err := c.admit(ctx, request)
+	decision, err := c.admit(ctx, request, func(time.Duration) {})
 	if !decision.Allowed() {
 		return decision, err
 	}
-	end := endFailed
-	defer func() { c.settle(ctx, decision.hold, end) }()
+	end := "failed"
+	defer decision.settle()
+	defer func() { decision.setEnd(end, 0, nil) }()
 	if err = work(NewContext(ctx, decision), decision); err == nil {
-		end = endComplete
+		end = "complete"
 	} else if ctx.Err() != nil {
-		end = endCancelled
+		end = "cancelled"
 	}
 	return decision, err
 }
 
 // admit returns when the request may start. The caller must settle an allowed one.
-func (c *Client) admit(ctx context.Context, request Request) (*Decision, error) {
-	decision, err := c.authorize(ctx, request, true)
-	if decision.hold != nil {
-		c.renewer.add(decision.hold.id)
+func (c *Client) admit(ctx context.Context, request Request, onQueued func(time.Duration)) (*Decision, error) {
+	c.busy.Add(1)
+	d, err := c.authorize(ctx, request, true)
+	h := &hold{report: d.settlement}
+	d.settle = func() { c.release(ctx, h) }
+	if d.hold != nil {
+		h.id = d.hold.ID
+		c.keep(h)
 	}
-	if decision.delay > 0 && !sleep(ctx, decision.delay) {
-		c.settle(ctx, decision.hold, endNotStarted)
-		return &Decision{Response: unavailableResponse(), Cause: ctx.Err()}, ctx.Err()
+	c.busy.Add(-1)
+	if d.delay > 0 {
+		onQueued(d.delay)
+		if !sleep(ctx, d.delay) || c.closed.Load() {
+			d.settle()
+			err = cmp.Or(ctx.Err(), ErrClosed)
+			return unavailable(err), err
+		}
 	}
-	return decision, err
+	d.setEnd("cancelled", 0, nil) // in case Close comes first
+	return d, err
 }
 
-func (c *Client) authorize(ctx context.Context, request Request, isScoped bool) (*Decision, error) {
-	body := authorizeJSON{
-		Route:         request.Route,
-		Method:        request.Method,
-		Scheme:        request.Scheme,
-		Host:          request.Host,
-		Path:          request.Path,
-		Headers:       joinHeaders(request.Header),
-		Certificate:   request.Certificate,
-		Values:        request.Values,
-		IncludeClaims: request.IncludeClaims,
-		CanHold:       isScoped,
-		CanWait:       isScoped,
-		Attempt:       c.session.begin(),
+func (c *Client) authorize(ctx context.Context, request Request, isScoped bool) (d *Decision, err error) {
+	c.busy.Add(1)
+	defer c.busy.Add(-1)
+	if c.closed.Load() {
+		return unavailable(ErrClosed), ErrClosed
 	}
-	if ip := parseIP(request.IP); ip.IsValid() {
-		body.IP = ip.String()
-	}
-	var decision *Decision
+	request.IP = plainIP(request.IP)
+	body := authorizeJSON{request, request.Path, joinHeaders(request.Header), isScoped, isScoped, c.session.begin()}
 	var inDoubt bool
 	defer func() {
-		if inDoubt && !decision.Allowed() {
-			c.outbox.abandon(body.Attempt.Sequence)
+		if inDoubt && !d.Allowed() {
+			c.abandon(body.Attempt.Sequence)
 		} else {
 			c.session.end(body.Attempt.Sequence)
 		}
 	}()
-	err := c.nodes.do(ctx, call{
+	err = c.nodes.do(ctx, call{
 		path:    "/v1/authorize",
 		body:    &body,
 		onDoubt: func() { inDoubt, body.Attempt.IsRetry = true, true },
 		read: func(r reply) error {
-			var response decisionJSON
-			if r.decode(&response) != nil || !response.isWellFormed() {
+			var j decisionJSON
+			if r.decode(&j) != nil || !j.isWellFormed() {
 				return errMalformed
 			}
-			inDoubt = inDoubt || response.InDoubt
-			decision = response.decision()
-			if decision.Outcome == Unavailable && response.Retryable {
+			d, inDoubt = &j.Decision, inDoubt || j.InDoubt
+			d.Identity, d.Statuses = *cmp.Or(j.Identity, &Identity{}), limitStatuses(j.Statuses)
+			if d.Allowed() && isScoped {
+				d.hold, d.delay = j.Hold, time.Duration(j.Delay*float64(time.Second))
+				d.report = report{End: "not_started", Values: map[string]string{}}
+			} else if d.Outcome == Unavailable && j.Retryable {
 				body.Attempt.IsRetry = true
-				return undecided(decision)
+				return undecided(d)
 			}
 			return nil
 		},
 	})
-	if decision == nil {
-		decision = &Decision{Response: unavailableResponse()}
-	} else if err == nil && decision.Outcome == Unavailable {
-		err = fmt.Errorf("%w: %w", ErrUnavailable, undecided(decision))
+	switch {
+	case d == nil:
+		d = unavailable(err)
+	case d.Allowed() && c.closed.Load():
+		// The process is about to exit, so the request must not be charged.
+		d, err, inDoubt = unavailable(ErrClosed), ErrClosed, true
+	case err == nil && d.Outcome == Unavailable:
+		err = fmt.Errorf("%w: %w", ErrUnavailable, undecided(d))
 	}
-	decision.Cause = err
-	return decision, c.nodes.reportOutage(err)
+	d.Cause = err
+	return d, c.nodes.reportOutage(err)
+}
+
+func unavailable(cause error) *Decision {
+	return &Decision{Outcome: Unavailable, Response: unavailableResponse(), Cause: cause}
 }
 
 func undecided(d *Decision) error {
@@ -110,77 +122,36 @@ func undecided(d *Decision) error {
 }
 
 type authorizeJSON struct {
-	Route         string            `json:"route,omitempty"`
-	Method        string            `json:"method,omitempty"`
-	Scheme        string            `json:"scheme,omitempty"`
-	Host          string            `json:"host,omitempty"`
-	Path          string            `json:"path,omitempty"`
-	Headers       map[string]string `json:"headers,omitempty"`
-	IP            string            `json:"ip,omitempty"`
-	Certificate   string            `json:"certificate,omitempty"`
-	Values        map[string]string `json:"values,omitempty"`
-	IncludeClaims bool              `json:"include_claims,omitempty"`
-	CanHold       bool              `json:"can_hold,omitempty"`
-	CanWait       bool              `json:"can_wait,omitempty"`
-	Attempt       attempt           `json:"attempt"`
+	Request
+	Path    string            `json:"path,omitempty"`
+	Headers map[string]string `json:"headers,omitempty"`
+	CanHold bool              `json:"can_hold,omitempty"`
+	CanWait bool              `json:"can_wait,omitempty"`
+	Attempt attempt           `json:"attempt"`
 }
 
 type decisionJSON struct {
-	Verdict  string       `json:"verdict"`
-	Reason   string       `json:"reason"`
-	Route    string       `json:"route"`
-	ID       string       `json:"decision_id"`
-	Identity *Identity    `json:"identity"`
-	Statuses []statusJSON `json:"statuses"`
-	Response struct {
-		Status  int               `json:"status"`
-		Headers map[string]string `json:"headers"`
-		Body    string            `json:"body"`
-	} `json:"response"`
-	Hold *struct {
-		ID     string   `json:"id"`
-		Ticket Secret   `json:"ticket"`
-		Reads  []string `json:"reads"`
-	} `json:"hold"`
-	Delay     float64 `json:"delay_seconds"`
-	Retryable bool    `json:"retryable"`
+	Decision
+	Identity  *Identity
+	Statuses  []statusJSON
+	Hold      *holdJSON
+	Retryable bool
 	InDoubt   bool    `json:"in_doubt"`
+	Delay     float64 `json:"delay_seconds"`
+}
+
+type holdJSON struct {
+	ID     string
+	Ticket Secret
+	Reads  []string
 }
 
 func (j *decisionJSON) isWellFormed() bool {
 	if j.Response.Status < 200 || j.Response.Status > 599 {
 		return false
 	}
-	if j.Verdict == "allowed" {
+	if j.Outcome == Allowed {
 		return j.Identity != nil && (j.Hold == nil || j.Hold.Ticket.Reveal() != "")
 	}
-	return j.Verdict == "denied" || j.Verdict == "unavailable"
-}
-
-func (j *decisionJSON) decision() *Decision {
-	header := make(http.Header, len(j.Response.Headers))
-	for name, value := range j.Response.Headers {
-		header.Set(name, value)
-	}
-	d := &Decision{
-		Response: Response{j.Response.Status, header, j.Response.Body},
-		Limits:   limitStatuses(j.Statuses),
-		Reason:   j.Reason,
-		Route:    j.Route,
-		ID:       j.ID,
-	}
-	if j.Identity != nil {
-		d.Identity = *j.Identity
-	}
-	switch j.Verdict {
-	case "denied":
-		d.Outcome = Denied
-	case "allowed":
-		d.Outcome = Allowed
-		d.delay = fromSeconds(j.Delay)
-		if j.Hold != nil {
-			d.hold = &hold{id: j.Hold.ID, ticket: j.Hold.Ticket, reads: j.Hold.Reads}
-		}
-	}
-	return d
+	return j.Outcome == Denied || j.Outcome == Unavailable
 }

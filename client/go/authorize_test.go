@@ -92,22 +92,22 @@ func TestCloseDeliversFailedSettlement(t *testing.T) {
 	}
 }
 
-func TestFullOutboxReportsOverflow(t *testing.T) {
+func TestFullQueueReportsOverflow(t *testing.T) {
 	var reports atomic.Int32
 	client := newMock(t, script{"abandon": {stall}}).client(WithOnError(func(error) { reports.Add(1) }))
 	for range queuedMax + 3 {
-		client.outbox.abandon(client.session.begin().Sequence)
+		client.abandon(client.session.begin().Sequence)
 	}
-	expect(t, "3 true", reports.Load(), errors.Is(client.outbox.flush(0), ErrUnavailable))
+	expect(t, "3 true", reports.Load(), errors.Is(client.Close(), ErrUnavailable))
 }
 
 func TestHoldsAreRenewedInBatches(t *testing.T) {
 	m := newMock(t, nil)
-	renewer := m.client().renewer
+	client := m.client()
 	for i := range batchMax {
-		renewer.holds[fmt.Sprint(i)] = true
+		client.holds.Store(&hold{id: fmt.Sprint(i)}, nil)
 	}
-	renewer.add("last")
+	client.keep(&hold{id: "last"})
 	size := len(m.call("renew", 0)["holds"].([]any))
 	expect(t, "true", size == batchMax || size == 1)
 }
@@ -145,5 +145,53 @@ func TestInvalidSettingsAreRejected(t *testing.T) {
 	} {
 		_, err := New(option)
 		expect(t, "true", err != nil)
+	}
+}
+
+func TestAbandonsAreBatched(t *testing.T) {
+	m := newMock(t, nil)
+	client := m.client()
+	client.turn <- struct{}{}
+	for range batchMax + 1 {
+		client.abandon(client.session.begin().Sequence)
+	}
+	<-client.turn
+	expect(t, "<nil> 2 66", client.Close(), len(m.all("abandon")), client.session.begin().Oldest)
+}
+
+func TestCloseSettlesRunningRequest(t *testing.T) {
+	m := newMock(t, script{"authorize": {ok(held)}})
+	client := m.client()
+	must(client.Guard(background, Request{}, func(context.Context, *Decision) error { return client.Close() }))
+	expect(t, "1 cancelled", len(m.all("settle")), m.call("settle", 0)["end"])
+}
+
+func TestCloseAbandonsCallInFlight(t *testing.T) {
+	var client *Client
+	m := newMock(t, script{"authorize": {func(w http.ResponseWriter, r *http.Request) {
+		go client.Close()
+		eventually(t, client.closed.Load)
+		ok(allowed)(w, r)
+	}}})
+	client = m.client()
+	d, err := client.Authorize(background, Request{})
+	expect(t, "false true [1]", d.Allowed(), err == ErrClosed, m.call("abandon", 0)["sequences"])
+}
+
+func TestReportsMergeAndNeverFailSettlement(t *testing.T) {
+	for want, reports := range map[string][]Usage{
+		"map[input:42 output:8]": {{Input: 42, Output: 1}, {Output: 8}},
+		"map[]":                  {{}},
+		"<nil>":                  {{Input: -5}},
+	} {
+		m := newMock(t, script{"authorize": {ok(held)}})
+		must(m.client().Guard(background, Request{}, func(_ context.Context, d *Decision) error {
+			d.SetValue("body:/N", strings.Repeat("x", bodyBytesMax))
+			for _, usage := range reports {
+				d.SetUsage(usage)
+			}
+			return nil
+		}))
+		expect(t, want, m.call("settle", 0)["usage"])
 	}
 }

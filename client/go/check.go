@@ -1,11 +1,12 @@
 package tollgate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"strings"
-	"time"
 )
 
 // A Check asks for hits of named limits. A denial charges none of them.
@@ -25,110 +26,72 @@ type Limit struct {
 
 // A Result is Tollgate's verdict on a [Check].
 type Result struct {
-	Outcome      Outcome
-	Proceed      bool          // the outcome is Allowed, or the check failed open
-	Limits       []LimitStatus // in the order of Check.Limits
-	RetryAfter   time.Duration // the time until a denied check would be allowed
-	ExceedsLimit bool          // no wait helps, because a limit never allows so many hits
-	Response     Response      // a 429 or 503 to send; with Proceed, only rate-limit headers
-	Cause        error         // why the outcome is Unavailable
+	Outcome           Outcome `json:"verdict"`
+	RetryAfterSeconds float64 `json:"retry_after_seconds"` // until a denied check would be allowed
+	ExceedsLimit      bool    `json:"exceeds_limit"`       // a limit never allows so many hits
+	Cause             error   `json:"-"`                   // why the outcome is Unavailable
+
+	Proceed  bool          // the outcome is Allowed, or the check failed open
+	Statuses []LimitStatus // in the order of Check.Limits
+	Response Response      // a 429 or 503 to send; with Proceed, only rate-limit headers
 
 	reservation Secret
 }
 
 // Check spends hits if every limit allows them. Do the work only if the result has Proceed.
 func (c *Client) Check(ctx context.Context, check Check) (Result, error) {
-	return c.decide(ctx, "/v1/check", check, checkJSON{IdempotencyKey: randomID()})
+	return c.decide(ctx, "/v1/check", check, object{})
 }
 
-// Peek returns the result that [Client.Check] would, and spends nothing.
-func (c *Client) Peek(ctx context.Context, check Check) (Result, error) {
-	return c.decide(ctx, "/v1/peek", check, checkJSON{})
-}
-
-func (c *Client) decide(ctx context.Context, path string, check Check, body checkJSON) (Result, error) {
-	body.Hits = check.Hits
+func (c *Client) decide(ctx context.Context, path string, check Check, body object) (Result, error) {
+	body["hits"], body["idempotency_key"] = cmp.Or(check.Hits, 1), randomID()
+	body["subject"] = object{"limits": check.Limits}
 	if len(check.Limits) == 1 && check.Limits[0].Hits == 0 {
-		body.Subject.Limit = &check.Limits[0]
-	} else {
-		body.Subject.Limits = check.Limits
+		body["subject"] = object{"limit": check.Limits[0]} // older nodes know only this form
 	}
 	var result Result
-	cause := c.nodes.do(ctx, call{
-		path:       path,
-		body:       &body,
-		timeoutMax: idempotencyWindow,
-		read: func(r reply) (err error) {
-			result, err = readResult(r, path == reservePath)
-			return err
-		},
-	})
+	cause := c.nodes.do(ctx, call{path: path, body: body, timeoutMax: idempotencyWindow, read: result.read})
 	if cause == nil {
 		return result, nil
 	}
+	result = unavailableResult(cause)
 	err := c.nodes.reportOutage(cause)
 	if err == nil && check.FailOpen {
-		return Result{Proceed: true, Response: Response{Status: http.StatusOK}, Cause: cause}, nil
+		result.Proceed, result.Response = true, Response{Status: http.StatusOK}
 	}
-	return Result{Response: unavailableResponse(), Cause: cause}, err
+	return result, err
 }
 
-type checkJSON struct {
-	Subject struct {
-		Limit  *Limit  `json:"limit,omitempty"`
-		Limits []Limit `json:"limits,omitempty"`
-	} `json:"subject"`
-	Hits           int64  `json:"hits,omitempty"`
-	HoldFor        int    `json:"hold_for_seconds,omitempty"`
-	IdempotencyKey string `json:"idempotency_key,omitempty"`
+func unavailableResult(cause error) Result {
+	return Result{Outcome: Unavailable, Response: unavailableResponse(), Cause: cause}
 }
 
 type resultJSON struct {
-	Verdict      string       `json:"verdict"`
-	Statuses     []statusJSON `json:"statuses"`
-	RetryAfter   float64      `json:"retry_after_seconds"`
-	ExceedsLimit bool         `json:"exceeds_limit"`
+	Result
+	Statuses    []statusJSON
+	Decision    *resultJSON // a reservation has its verdict here
+	Reservation Secret
 }
 
-func readResult(r reply, isReservation bool) (Result, error) {
-	var body struct {
-		Decision    resultJSON `json:"decision"`
-		Reservation Secret     `json:"reservation"`
+func (result *Result) read(r reply) error {
+	var body resultJSON
+	err := json.Unmarshal(r.body, &body)
+	verdict := cmp.Or(body.Decision, &body)
+	*result = verdict.Result
+	result.Proceed = result.Outcome == Allowed && r.status == http.StatusOK
+	if err != nil || !result.Proceed && result.Outcome != Denied {
+		return errMalformed
 	}
-	var into any = &body.Decision
-	if isReservation {
-		into = &body
-	}
-	if json.Unmarshal(r.body, into) != nil {
-		return Result{}, errMalformed
-	}
-	result := Result{
-		Limits:       limitStatuses(body.Decision.Statuses),
-		RetryAfter:   fromSeconds(body.Decision.RetryAfter),
-		ExceedsLimit: body.Decision.ExceedsLimit,
-		Response:     Response{Status: http.StatusOK, Header: rateLimitHeaders(r.header)},
-		reservation:  body.Reservation,
-	}
-	switch {
-	case body.Decision.Verdict == "allowed" && r.status == http.StatusOK:
-		result.Outcome, result.Proceed = Allowed, true
-	case body.Decision.Verdict == "denied":
-		result.Outcome = Denied
+	result.Statuses, result.reservation = limitStatuses(verdict.Statuses), body.Reservation
+	headers := joinHeaders(r.header)
+	maps.DeleteFunc(headers, func(name, _ string) bool {
+		return !strings.Contains(name, "ratelimit") && name != "retry-after" && name != "x-should-retry"
+	})
+	result.Response = Response{Status: http.StatusOK, Headers: headers}
+	if !result.Proceed {
+		headers["content-type"] = "application/json"
 		result.Response.Status = http.StatusTooManyRequests
-		result.Response.Header.Set("Content-Type", "application/json")
 		result.Response.Body = `{"error":"rate_limited","message":"too many requests"}`
-	default:
-		return Result{}, errMalformed
 	}
-	return result, nil
-}
-
-func rateLimitHeaders(all http.Header) http.Header {
-	header := http.Header{}
-	for name, values := range all {
-		if strings.Contains(name, "Ratelimit") || name == "Retry-After" || name == "X-Should-Retry" {
-			header[name] = values
-		}
-	}
-	return header
+	return nil
 }

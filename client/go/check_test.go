@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -14,8 +16,8 @@ func TestRetriedCheckKeepsItsKey(t *testing.T) {
 	m := newMock(t, script{"check": {reject(429, "address_full"), respond(429, `{"verdict":"denied",
 		"retry_after_seconds":1.5,"statuses":[{"remaining":4294967295,"remaining_64":5000000000}]}`)}})
 	r := must(m.client().Check(background, daily))
-	expect(t, "denied false 1.5s 5000000000", r.Outcome, r.Proceed, r.RetryAfter, r.Limits[0].Remaining)
-	expect(t, "map[Content-Type:[application/json] Ratelimit:[r=1]]", r.Response.Header)
+	expect(t, "denied false 1.5 5000000000", r.Outcome, r.Proceed, r.RetryAfterSeconds, r.Statuses[0].Remaining)
+	expect(t, "map[content-type:application/json ratelimit:r=1]", r.Response.Headers)
 	expect(t, m.call("check", 0)["idempotency_key"].(string), m.call("check", 1)["idempotency_key"])
 }
 
@@ -39,6 +41,7 @@ func TestReservationAlwaysEnds(t *testing.T) {
 		work       func(*Reservation) error
 	}{
 		{"commit", "5", func(*Reservation) error { return nil }},
+		{"commit", "5", func(r *Reservation) error { r.SetCost(-1); return nil }},
 		{"commit", "0", func(r *Reservation) error { r.SetCost(0); return nil }},
 		{"commit", "2", func(r *Reservation) error { r.SetCost(2); panic("bug") }},
 		{"cancel", "<nil>", func(*Reservation) error { return io.EOF }},
@@ -56,4 +59,24 @@ func TestReservationAlwaysEnds(t *testing.T) {
 		}()
 		expect(t, c.hits+" 1", m.call(c.call, 0)["hits"], len(m.all("commit"))+len(m.all("cancel")))
 	}
+}
+
+func TestHugeCallIsRefusedLocally(t *testing.T) {
+	m := newMock(t, nil)
+	limits := []Limit{{Name: "daily", Values: map[string]string{"user": strings.Repeat("x", 1<<20)}}}
+	r, err := m.client().Check(background, Check{Limits: limits, FailOpen: true})
+	expect(t, "false bad_request []", r.Proceed, err.(*Error).Code, m.all("check"))
+}
+
+func TestReservationCancelledInFlightIsFreed(t *testing.T) {
+	ctx, cancel := context.WithCancel(background)
+	returned := make(chan struct{})
+	m := newMock(t, script{"reserve": {func(w http.ResponseWriter, r *http.Request) {
+		cancel()
+		<-returned
+		ok(`{"decision":{"verdict":"allowed"},"reservation":"r"}`)(w, r)
+	}}})
+	r, err := m.client().Reserve(ctx, daily, nil)
+	close(returned)
+	expect(t, "false context canceled r", r.Proceed, err, m.call("cancel", 0)["reservation"])
 }

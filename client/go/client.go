@@ -9,8 +9,13 @@
 package tollgate
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,36 +27,31 @@ const closeTimeout = 3 * time.Second
 
 // A Client asks Tollgate for decisions. It is safe for concurrent use; a process needs only one.
 type Client struct {
-	nodes   *nodes
-	session *session
-	renewer *renewer
-	outbox  *outbox
-	endings endings
+	nodes         *nodes
+	session       session
+	holds         sync.Map // a set of *hold
+	endings       sync.Map // see responseWriter.advance
+	startRenewing func()
+	renewInterval time.Duration
+	turn          chan struct{} // lets one queued report run at a time
+	queued        atomic.Int64  // reports that wait to be repeated
+	busy          atomic.Int64  // the calls, holds and reports that Close waits for
+	closed        atomic.Bool
 }
 
 // New returns a client, without connecting yet. Its endpoints default to the comma-separated
 // TOLLGATE_URL or else http://127.0.0.1:8080, and its token to TOLLGATE_TOKEN.
 func New(options ...Option) (*Client, error) {
-	defaults := config{
-		endpoints: []string{"http://127.0.0.1:8080"},
-		token:     os.Getenv("TOLLGATE_TOKEN"),
-		timeout:   2 * time.Second,
-		bytesMax:  1 << 20,
-	}
-	if urls := os.Getenv("TOLLGATE_URL"); urls != "" {
-		defaults.endpoints = strings.Split(urls, ",")
-	}
-	nodes, err := newNodes(defaults, options)
-	if err != nil {
+	urls := cmp.Or(os.Getenv("TOLLGATE_URL"), "http://127.0.0.1:8080")
+	n := &nodes{endpoints: strings.Split(urls, ","), timeout: 2 * time.Second, bytesMax: bodyBytesMax}
+	WithToken(os.Getenv("TOLLGATE_TOKEN"))(n)
+	if err := n.configure(options); err != nil {
 		return nil, err
 	}
-	session := newSession()
-	return &Client{
-		nodes:   nodes,
-		session: session,
-		renewer: newRenewer(nodes),
-		outbox:  newOutbox(nodes, session),
-	}, nil
+	c := &Client{nodes: n, renewInterval: renewInterval, turn: make(chan struct{}, 1)}
+	c.session = session{id: newSecret(randomID()), open: map[uint64]bool{}, doubted: map[uint64]bool{}}
+	c.startRenewing = sync.OnceFunc(func() { go c.renewHolds() })
+	return c, nil
 }
 
 // MustNew is like [New], but panics if a setting is invalid.
@@ -63,9 +63,23 @@ func MustNew(options ...Option) *Client {
 	return client
 }
 
-// Close delivers pending settlements for up to 3 seconds, and returns an error if any remain.
-// Call it after [net/http.Server.Shutdown]. Later calls of the client return [ErrClosed].
+// Close settles the requests that still run as cancelled, and ends reservations. It delivers
+// settlements for up to 3 seconds, and returns an error if any remain. Call it after
+// [net/http.Server.Shutdown]. Later calls of the client return [ErrClosed].
 func (c *Client) Close() error {
+	c.closed.Store(true)
 	defer c.nodes.close()
-	return c.outbox.flush(closeTimeout)
+	ctx, cancel := context.WithTimeout(c.nodes.lifetime, closeTimeout)
+	defer cancel()
+	for c.busy.Load() > 0 {
+		c.holds.Range(func(h, _ any) bool {
+			go c.release(ctx, h.(*hold))
+			return true
+		})
+		if !sleep(ctx, pauseStep) {
+			return fmt.Errorf("%w: closed with settlements undelivered; "+
+				"their requests may be charged wrongly", ErrUnavailable)
+		}
+	}
+	return nil
 }

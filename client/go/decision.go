@@ -4,46 +4,40 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// An Outcome says whether a request may run. The zero value does not allow it.
-type Outcome int
+// An Outcome says whether a request may run.
+type Outcome string
 
 const (
-	Unavailable Outcome = iota // Tollgate did not decide
-	Denied                     // a credential, policy or limit forbids the request
-	Allowed                    // the request may run
+	Allowed     Outcome = "allowed"     // the request may run
+	Denied      Outcome = "denied"      // a credential, policy or limit forbids the request
+	Unavailable Outcome = "unavailable" // Tollgate did not decide
 )
-
-// String returns "allowed", "denied" or "unavailable".
-func (o Outcome) String() string {
-	switch o {
-	case Allowed:
-		return "allowed"
-	case Denied:
-		return "denied"
-	}
-	return "unavailable"
-}
-
-// MarshalText returns the same as String, for structured logs.
-func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
 // A Decision is Tollgate's verdict on one request.
 type Decision struct {
-	Outcome  Outcome
+	Outcome Outcome `json:"verdict"`
+	ID      string  `json:"decision_id"` // as in Tollgate's log
+	Cause   error   `json:"-"`           // why the outcome is Unavailable
+
 	Identity Identity      // the sender of an allowed request
 	Response Response      // what to send; for an allowed request, only the headers
-	Limits   []LimitStatus // the limits that counted the request
+	Statuses []LimitStatus // the limits that counted the request
 	Reason   string        // the code of a denial or outage, for logs and not for clients
 	Route    string        // the route's ID
-	ID       string        // the decision's ID in Tollgate's log
-	Cause    error         // why the outcome is Unavailable
 
-	hold  *hold
-	delay time.Duration
+	hold    *holdJSON
+	delay   time.Duration
+	outer   *Decision // of an enclosing route, whose costs read the same usage
+	subject subject
+	users   atomic.Int32 // the handlers and hijacked connections that need the slots
+	settle  func()
+	mu      sync.Mutex
+	report  report
 }
 
 // Allowed reports whether the request may run.
@@ -74,20 +68,14 @@ type Identity struct {
 	Roles     []string       `json:"roles"`
 	Scopes    []string       `json:"scopes"`
 	Anonymous bool           `json:"anonymous"`        // the route allows requests without credentials
-	Claims    map[string]any `json:"claims,omitempty"` // only with WithClaims or IncludeClaims
+	Claims    map[string]any `json:"claims,omitempty"` // only with Request.IncludeClaims
 }
-
-// HasRole reports whether the sender has the role.
-func (i Identity) HasRole(role string) bool { return slices.Contains(i.Roles, role) }
-
-// HasScope reports whether the credential has the scope.
-func (i Identity) HasScope(scope string) bool { return slices.Contains(i.Scopes, scope) }
 
 // A Response is what the service should send to its client.
 type Response struct {
-	Status int
-	Header http.Header
-	Body   string
+	Status  int
+	Headers map[string]string
+	Body    string
 }
 
 // Send writes the whole response.
@@ -99,62 +87,40 @@ func (r Response) Send(w http.ResponseWriter) {
 
 // SetHeaders copies only the headers, for the handler's own response.
 func (r Response) SetHeaders(w http.ResponseWriter) {
-	for name, values := range r.Header {
-		w.Header()[name] = values
+	for name, value := range r.Headers {
+		w.Header().Set(name, value)
 	}
 }
 
 func unavailableResponse() Response {
-	return Response{
-		Status: http.StatusServiceUnavailable,
-		Header: http.Header{"Content-Type": {"application/json"}},
-		Body:   `{"error":"unavailable","message":"authorization is unavailable"}`,
-	}
+	const body = `{"error":"unavailable","message":"authorization is unavailable"}`
+	return Response{http.StatusServiceUnavailable, map[string]string{"content-type": "application/json"}, body}
 }
 
 // A LimitStatus is the state of one limit after a decision.
 type LimitStatus struct {
-	Name       string
-	Denied     bool
-	Unlimited  bool  // no quota applies to the caller
-	Limit      int64 // hits for each window, or slots
-	Remaining  int64
-	Window     time.Duration
-	ResetAfter time.Duration
+	Verdict           Outcome
+	Name              string // empty if no quota applies to the caller
+	Limit             uint64 // hits for each window, or slots
+	Remaining         uint64
+	ResetAfterSeconds float64 `json:"reset_after_seconds"`
 }
 
 type statusJSON struct {
-	Verdict     string  `json:"verdict"`
-	Remaining   int64   `json:"remaining"`
-	Remaining64 int64   `json:"remaining_64"`
-	ResetAfter  float64 `json:"reset_after_seconds"`
-	Limit       *struct {
-		Name    string  `json:"name"`
-		Limit   int64   `json:"limit"`
-		Limit64 int64   `json:"limit_64"`
-		Window  float64 `json:"window_seconds"`
+	LimitStatus
+	Remaining64 uint64 `json:"remaining_64"`
+	Counted     struct {
+		Name    string
+		Limit   uint64
+		Limit64 uint64 `json:"limit_64"`
 	} `json:"limit"`
 }
 
-func limitStatuses(statuses []statusJSON) []LimitStatus {
-	limits := make([]LimitStatus, len(statuses))
-	for i, status := range statuses {
-		limits[i] = LimitStatus{
-			Denied:     status.Verdict == "denied",
-			Unlimited:  status.Limit == nil && status.Verdict == "allowed",
-			Remaining:  max(status.Remaining, status.Remaining64),
-			ResetAfter: fromSeconds(status.ResetAfter),
-		}
-		if limit := status.Limit; limit != nil {
-			limits[i].Name = limit.Name
-			limits[i].Limit = max(limit.Limit, limit.Limit64)
-			limits[i].Window = fromSeconds(limit.Window)
-		}
+func limitStatuses(statuses []statusJSON) (limits []LimitStatus) {
+	for _, s := range statuses {
+		s.Name, s.Limit = s.Counted.Name, max(s.Counted.Limit, s.Counted.Limit64)
+		s.Remaining = max(s.Remaining, s.Remaining64)
+		limits = append(limits, s.LimitStatus)
 	}
 	return limits
-}
-
-func fromSeconds(seconds float64) time.Duration {
-	const secondsMax = 9e9 // more would overflow
-	return time.Duration(min(seconds, secondsMax) * float64(time.Second))
 }

@@ -16,7 +16,7 @@ var (
 	errMalformed = errors.New("the body is not a response of Tollgate; check the URL and any proxy")
 )
 
-// An Error is Tollgate's response to a call that failed, such as one with an unknown limit.
+// An Error rejects a call, such as one with an unknown limit or a body over 1 MiB.
 type Error struct {
 	Status  int    `json:"-"`     // the HTTP status
 	Code    string `json:"error"` // a stable code, such as "unknown_limit"
@@ -26,15 +26,6 @@ type Error struct {
 
 func (e *Error) Error() string {
 	return fmt.Sprintf("tollgate: %s (%d %s)", e.Message, e.Status, e.Code)
-}
-
-// parseError returns nil unless the body has the form of Tollgate's errors.
-func parseError(r reply) *Error {
-	e := &Error{Status: r.status}
-	if r.status < 400 || json.Unmarshal(r.body, e) != nil || e.Code == "" || e.Message == "" {
-		return nil
-	}
-	return e
 }
 
 // isMistake reports whether every node would reject the call again.
@@ -49,4 +40,18 @@ func isFinal(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && (e.Status == http.StatusBadRequest ||
 		e.Status == http.StatusConflict || e.Code == "unknown_reservation")
+}
+
+// parseError returns nil unless the body has the form of Tollgate's errors.
+func parseError(r reply) *Error {
+	e := &Error{Status: r.status}
+	if r.status < 400 || json.Unmarshal(r.body, e) != nil || e.Code == "" || e.Message == "" {
+		return nil
+	}
+	return e
+}
+
+// mistake rejects a call without sending it.
+func mistake(message string) error {
+	return &Error{Status: http.StatusBadRequest, Code: "bad_request", Message: message}
 }

@@ -1,132 +1,130 @@
 package tollgate
 
 import (
-	"cmp"
 	"context"
-	"net/http"
+	"errors"
+	"fmt"
+	"math/rand/v2"
 	"slices"
-	"strings"
-	"sync"
+	"sync/atomic"
+	"time"
 )
-
-// hitsMax is the largest cost that Tollgate accepts.
-const hitsMax = 1 << 53
-
-// Usage is what a request consumed, in tokens or other units. Its total is Input plus Output.
-type Usage struct {
-	Input      int64  `json:"input,omitempty"`
-	Output     int64  `json:"output,omitempty"`
-	CacheRead  int64  `json:"cache_read,omitempty"`  // a part of Input
-	CacheWrite int64  `json:"cache_write,omitempty"` // a part of Input
-	Reasoning  int64  `json:"reasoning,omitempty"`   // a part of Output
-	Model      string `json:"model,omitempty"`
-}
-
-// SetUsage reports the request's whole usage so far, for limits that charge by it. Negative numbers
-// count as 0. Any goroutine may call it until the request ends.
-func (d *Decision) SetUsage(u Usage) {
-	for _, count := range []*int64{&u.Input, &u.Output, &u.CacheRead, &u.CacheWrite, &u.Reasoning} {
-		*count = clampHits(*count)
-	}
-	d.hold.edit(func(s *settlement) { s.Usage = &u })
-}
-
-// SetValue reports a part of the response that a cost reads, by "body:/POINTER", "header:NAME" or
-// "trailer:NAME". The middleware finds headers and trailers by itself.
-func (d *Decision) SetValue(name, value string) {
-	if !strings.HasPrefix(name, "body:") {
-		name = strings.ToLower(name)
-	}
-	d.hold.edit(func(s *settlement) {
-		if slices.Contains(d.hold.reads, name) {
-			s.Values[name] = value
-		}
-	})
-}
-
-// SetStatus reports the response's HTTP status in [Client.Guard]. The default is 200, or 500 after
-// a failure. A failure with a status below 400 is charged as one that had sent output.
-func (d *Decision) SetStatus(status int) {
-	d.hold.edit(func(s *settlement) { s.Status = status })
-}
-
-type end string
 
 const (
-	endComplete   end = "complete"
-	endFailed     end = "failed"
-	endCancelled  end = "cancelled"
-	endNotStarted end = "not_started"
+	// renewInterval lets several renewals fail within a hold's 25 seconds.
+	renewInterval = 5 * time.Second
+	// queuedMax bounds the memory that a long outage takes.
+	queuedMax = 10_000
+	// batchMax is the server's bound on the holds or sequences of one call.
+	batchMax = 64
+	// redeliveryPause is short, because slots stay taken until their settlement arrives.
+	redeliveryPause = 200 * time.Millisecond
 )
 
-// A hold is the slots and estimates of a running request.
+var errHoldLost = errors.New("tollgate: the hold of a running request expired or was released, " +
+	"so another request may take its slot; check `tollgate status`")
+
+// A hold is the slots or hits of a running request or reservation.
 type hold struct {
-	id     string
-	ticket Secret
-	reads  []string
-
-	mu         sync.Mutex
-	settlement settlement
+	id            string
+	isReservation bool
+	report        func() call // returns the call that would end the hold now
+	lost          atomic.Bool
 }
 
-type settlement struct {
-	Ticket string            `json:"ticket"`
-	End    end               `json:"end"`
-	Status int               `json:"status,omitempty"`
-	Usage  *Usage            `json:"usage,omitempty"`
-	Values map[string]string `json:"values,omitempty"`
+// keep renews a hold until its release.
+func (c *Client) keep(h *hold) {
+	c.busy.Add(1)
+	c.holds.Store(h, nil)
+	c.startRenewing()
 }
 
-// edit does nothing, and returns false, if the request has no hold or is settled.
-func (h *hold) edit(change func(*settlement)) bool {
-	if h == nil {
-		return false
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.settlement.End != "" {
-		return false
-	}
-	if h.settlement.Values == nil {
-		h.settlement.Values = map[string]string{}
-	}
-	change(&h.settlement)
-	return true
-}
-
-// readResponse adds what the handler has not reported itself.
-func (h *hold) readResponse(status int, header http.Header) {
-	h.edit(func(s *settlement) {
-		s.Status = cmp.Or(s.Status, status)
-		for _, read := range h.reads {
-			kind, name, _ := strings.Cut(read, ":")
-			if _, isSet := s.Values[read]; isSet || kind != "header" && kind != "trailer" {
-				continue
-			}
-			for key, lines := range header {
-				if kind == "trailer" {
-					key = strings.TrimPrefix(key, http.TrailerPrefix)
-				}
-				if strings.EqualFold(key, name) && len(lines) > 0 {
-					s.Values[read] = strings.Join(lines, ", ")
-				}
-			}
-		}
-	})
-}
-
-func (c *Client) settle(ctx context.Context, h *hold, end end) {
-	if !h.edit(func(s *settlement) { s.End = end }) {
+// release ends a hold once. It waits for the first try, so that the caller's next request finds its
+// slot free.
+func (c *Client) release(ctx context.Context, h *hold) {
+	if _, isKept := c.holds.LoadAndDelete(h); !isKept {
 		return
 	}
-	body := h.settlement
-	body.Ticket = h.ticket.Reveal()
-	if body.Status < 100 || body.Status > 599 {
-		body.Status = 0 // net/http allows more than RFC 9110 §15
+	defer c.busy.Add(-1)
+	if report := h.report(); !c.send(context.WithoutCancel(ctx), report) {
+		c.enqueue(func() bool { return c.send(c.nodes.lifetime, report) })
 	}
-	c.renewer.remove(h.id)
-	c.outbox.settle(ctx, call{path: "/v1/authorize/settle", body: &body})
 }
 
-// clampHits keeps a wrong number from failing a settlement, which would leave its slots taken.
-func clampHits(hits int64) int64 { return min(max(hits, 0), hitsMax) }
+// renewHolds makes its calls in parallel, so that slow ones cannot let other holds expire.
+func (c *Client) renewHolds() {
+	for sleep(c.nodes.lifetime, c.renewInterval) {
+		var requests []*hold
+		c.holds.Range(func(key, _ any) bool {
+			switch h := key.(*hold); {
+			case h.lost.Load():
+			case h.isReservation:
+				go c.renew([]*hold{h})
+			default:
+				requests = append(requests, h)
+			}
+			return true
+		})
+		for start := 0; start < len(requests); start += batchMax {
+			go c.renew(requests[start:min(start+batchMax, len(requests))])
+		}
+	}
+}
+
+// renew takes one reservation, or a batch of requests.
+func (c *Client) renew(holds []*hold) {
+	var ids []string
+	for _, h := range holds {
+		ids = append(ids, h.id)
+	}
+	path, body := "/v1/authorize/renew", object{"holds": ids}
+	if holds[0].isReservation {
+		path, body = "/v1/extend", object{"reservation": ids[0]}
+	}
+	var response struct{ Lost []string }
+	read := func(r reply) error { return r.decode(&response) }
+	err := c.nodes.do(c.nodes.lifetime, call{path: path, body: body, timeoutMax: renewInterval, read: read})
+	if holds[0].isReservation && isFinal(err) {
+		response.Lost = ids
+	} else if err != nil && !c.closed.Load() {
+		c.nodes.onError(err)
+	}
+	for _, h := range holds {
+		// Work that ended meanwhile has lost nothing.
+		if _, isKept := c.holds.Load(h); isKept && slices.Contains(response.Lost, h.id) {
+			h.lost.Store(true)
+			c.nodes.onError(errHoldLost)
+		}
+	}
+}
+
+// send returns false if the report must be repeated.
+func (c *Client) send(ctx context.Context, report call) (isDone bool) {
+	err := c.nodes.do(ctx, report)
+	if err != nil && ctx.Err() == nil {
+		c.nodes.onError(err)
+	}
+	return err == nil || isFinal(err)
+}
+
+// enqueue repeats a report in the background until it is done. Reports take turns, because the next
+// may concern a group that has a leader.
+func (c *Client) enqueue(report func() (isDone bool)) (hasRoom bool) {
+	if c.queued.Add(1) > queuedMax {
+		c.queued.Add(-1)
+		c.nodes.onError(fmt.Errorf("tollgate: dropped a settlement, because %d are waiting; "+
+			"its request may be charged wrongly. Check `tollgate status`", queuedMax))
+		return false
+	}
+	c.busy.Add(1)
+	go func() {
+		defer c.busy.Add(-1)
+		defer c.queued.Add(-1)
+		for isDone := false; !isDone; {
+			c.turn <- struct{}{}
+			isDone = report() || !sleep(c.nodes.lifetime, redeliveryPause+rand.N(redeliveryPause))
+			<-c.turn
+		}
+	}()
+	return true
+}

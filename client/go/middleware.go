@@ -1,11 +1,22 @@
 package tollgate
 
 import (
+	"bytes"
+	"context"
+	"hash/maphash"
+	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"time"
 )
+
+// An Amend changes what the middleware tells Tollgate about r, such as the IP or the Values. Take
+// the IP only from a header that your proxy overwrites, because clients can forge any other.
+type Amend func(request *Request, r *http.Request)
 
 // Protect returns middleware that applies a route of tollgate.yaml. If route is empty, the
 // request's method, host and path select it.
@@ -13,106 +24,125 @@ import (
 // An allowed request reaches the handler with its decision in [FromContext], and its response gets
 // the rate-limit headers. Any other request gets Tollgate's denial, or 503. Slots stay taken until
 // the handler returns and any connection that it hijacked is closed.
-func (c *Client) Protect(route string, options ...ProtectOption) func(http.Handler) http.Handler {
+func (c *Client) Protect(route string, amends ...Amend) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
-		m := &middleware{client: c, route: route, next: next}
-		m.reject = func(w http.ResponseWriter, _ *http.Request, d *Decision) { d.Response.Send(w) }
-		for _, option := range options {
-			option(m)
-		}
-		return m
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			request := NewRequest(route, r)
+			for _, amend := range amends {
+				amend(&request, r)
+			}
+			c.serve(w, r, request, next)
+		})
 	}
 }
 
 // ProtectFunc is [Client.Protect] for one handler function.
-func (c *Client) ProtectFunc(route string, next http.HandlerFunc, options ...ProtectOption) http.Handler {
-	return c.Protect(route, options...)(next)
+func (c *Client) ProtectFunc(route string, next http.HandlerFunc, amends ...Amend) http.Handler {
+	return c.Protect(route, amends...)(next)
 }
 
-// A ProtectOption configures [Client.Protect].
-type ProtectOption func(*middleware)
-
-// WithClientIP replaces RemoteAddr as the client's address. Read only a header that your proxy
-// overwrites, because clients can forge any other.
-func WithClientIP(address func(*http.Request) string) ProtectOption {
-	return func(m *middleware) { m.clientIP = address }
-}
-
-// WithValues supplies values that only the service knows, by "context:NAME" or "body:/POINTER".
-func WithValues(values func(*http.Request) map[string]string) ProtectOption {
-	return func(m *middleware) { m.values = values }
-}
-
-// WithClaims adds a token's claims to the [Identity].
-func WithClaims() ProtectOption { return func(m *middleware) { m.includeClaims = true } }
-
-// WithOnReject replaces the response to a request that is denied or unavailable. The default calls
-// [Response.Send].
-func WithOnReject(respond func(http.ResponseWriter, *http.Request, *Decision)) ProtectOption {
-	return func(m *middleware) { m.reject = respond }
-}
-
-type middleware struct {
-	client        *Client
-	route         string
-	next          http.Handler
-	clientIP      func(*http.Request) string
-	values        func(*http.Request) map[string]string
-	reject        func(http.ResponseWriter, *http.Request, *Decision)
-	includeClaims bool
-}
-
-func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx := r.Context()
-	request := m.describe(r)
+func (c *Client) serve(w http.ResponseWriter, r *http.Request, request Request, next http.Handler) {
+	ctx, body := r.Context(), r.Body
+	line := maphash.String(seed, request.Method+" "+request.Host+request.Path)
+	asked := subject{c, line, request.Route}
+	// A router and its handler may both apply a route, which must count once.
+	for d := FromContext(ctx); d != nil; d = d.outer {
+		if asked == d.subject || asked == (subject{d.subject.client, d.subject.line, d.Route}) {
+			d.users.Add(1)
+			defer d.leave()
+			next.ServeHTTP(w, r)
+			return
+		}
+	}
+	warnOfProxy(request)
 	caller := callerOf(request)
-	m.client.endings.wait(caller)
-	decision, err := m.client.admit(ctx, request)
+	if ending, ok := c.endings.Load(caller); ok {
+		<-ending.(context.Context).Done()
+	}
+	decision, err := c.admit(ctx, request, func(delay time.Duration) { body = readAhead(r, delay) })
 	if !decision.Allowed() {
 		if err != nil && !hasLeft(ctx) {
-			m.client.nodes.onError(err)
+			c.nodes.onError(err)
 		}
-		m.reject(w, r, decision)
+		decision.Response.Send(w)
 		return
 	}
+	decision.outer, decision.subject = FromContext(ctx), asked
+	decision.users.Add(1)
 	decision.Response.SetHeaders(w)
 	r = r.WithContext(NewContext(ctx, decision))
+	r.Body = body
 	if decision.hold == nil {
-		m.next.ServeHTTP(w, r)
+		next.ServeHTTP(w, r)
 		return
 	}
-	writer := &responseWriter{ResponseWriter: w, client: m.client, request: r, caller: caller}
+	writer := &responseWriter{ResponseWriter: w, client: c, decision: decision, request: r, caller: caller}
 	returned := false
 	// Without recover, a panic keeps its stack trace.
-	defer func() { writer.finish(decision.hold, returned) }()
-	m.next.ServeHTTP(writer, r)
+	defer func() { writer.finish(returned) }()
+	next.ServeHTTP(writer, r)
 	returned = true
 }
 
-func (m *middleware) describe(r *http.Request) Request {
-	request := NewRequest(m.route, r)
-	request.IncludeClaims = m.includeClaims
-	if m.values != nil {
-		request.Values = m.values(r)
+// A subject is what the middleware has asked about. A subrequest has its parent's context, but
+// another line.
+type subject struct {
+	client *Client
+	line   uint64 // hashed, because the query may hold a key
+	route  string
+}
+
+var seed = maphash.MakeSeed()
+
+// callerOf guesses who sent a request, so that other callers need not wait for its settlement.
+func callerOf(r Request) uint64 {
+	return maphash.String(seed, plainIP(r.IP)+r.Header.Get("Authorization")+r.Header.Get("X-Api-Key"))
+}
+
+// readAhead buffers the body of a queued request. Only at the body's end does net/http begin to
+// notice that an HTTP/1 client leaves.
+func readAhead(r *http.Request, delay time.Duration) io.ReadCloser {
+	body, start := r.Body, time.Now()
+	if r.ProtoMajor != 1 || r.ContentLength == 0 {
+		return body
 	}
-	if m.clientIP != nil {
-		request.IP = m.clientIP(r)
-	} else if !warnedOfProxy.Load() && isFromProxy(r) && !warnedOfProxy.Swap(true) {
-		slog.Warn("tollgate: a request has X-Forwarded-For or Forwarded, but limits by IP count "+
-			"the proxy's address; pass WithClientIP to Protect", "address", r.RemoteAddr)
+	head := sync.OnceValues(func() (buffer *bytes.Buffer, err error) {
+		buffer, chunk := new(bytes.Buffer), make([]byte, 4096)
+		for count := 0; err == nil && buffer.Len() <= bodyBytesMax && time.Since(start) < delay; {
+			count, err = body.Read(chunk)
+			buffer.Write(chunk[:count])
+		}
+		return buffer, err
+	})
+	go head()
+	return bufferedBody{body, head}
+}
+
+type bufferedBody struct {
+	io.ReadCloser
+	head func() (*bytes.Buffer, error)
+}
+
+func (b bufferedBody) Read(into []byte) (int, error) {
+	if head, err := b.head(); head.Len() > 0 {
+		return head.Read(into)
+	} else if err != nil {
+		return 0, err
 	}
-	return request
+	return b.ReadCloser.Read(into)
 }
 
 var warnedOfProxy atomic.Bool
 
-// isFromProxy is false if earlier middleware has moved a forwarded address into RemoteAddr.
-func isFromProxy(r *http.Request) bool {
+func warnOfProxy(r Request) {
 	forwarded := strings.Join(r.Header["X-Forwarded-For"], ",") + r.Header.Get("Forwarded")
-	if forwarded == "" {
-		return false
+	if forwarded == "" || warnedOfProxy.Load() {
+		return
 	}
-	ip := parseIP(r.RemoteAddr)
-	isLocal := !ip.IsValid() || ip.IsLoopback() || ip.IsPrivate()
-	return isLocal && !strings.Contains(forwarded, ip.String())
+	ip, err := netip.ParseAddr(plainIP(r.IP))
+	isLocal := err != nil || ip.IsLoopback() || ip.IsPrivate()
+	if isLocal && !strings.Contains(forwarded, ip.String()) && !warnedOfProxy.Swap(true) {
+		slog.Warn("tollgate: a request has X-Forwarded-For or Forwarded, but limits by IP count "+
+			"the proxy's address; pass Protect a function that sets Request.IP", "address", r.IP)
+	}
 }

@@ -1,12 +1,15 @@
 package tollgate
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 )
 
@@ -95,7 +98,7 @@ func TestLeavingAfterWholeBodyIsComplete(t *testing.T) {
 	ctx, leave := context.WithCancel(background)
 	r := httptest.NewRequest("GET", "/", nil).WithContext(ctx)
 	nextWouldWait := func() bool {
-		_, found := client.endings.byCaller.Load(callerOf(NewRequest("api", r)))
+		_, found := client.endings.Load(callerOf(NewRequest("api", r)))
 		return found
 	}
 	client.ProtectFunc("api", func(w http.ResponseWriter, _ *http.Request) {
@@ -107,4 +110,73 @@ func TestLeavingAfterWholeBodyIsComplete(t *testing.T) {
 		leave()
 	}).ServeHTTP(httptest.NewRecorder(), r)
 	expect(t, "complete false", m.call("settle", 0)["end"], nextWouldWait())
+}
+
+func get(handler http.Handler) int {
+	w := httptest.NewRecorder()
+	handler.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	return w.Code
+}
+
+func use42(_ http.ResponseWriter, r *http.Request) {
+	FromContext(r.Context()).SetUsage(Usage{Input: 42})
+}
+
+func TestNestedRoutesCountOnceAndShareUsage(t *testing.T) {
+	m := newMock(t, script{"authorize": {ok(held)}})
+	client := m.client()
+	get(client.Protect("api")(client.Protect("other")(client.ProtectFunc("api", use42))))
+	expect(t, "2 map[input:42] map[input:42]",
+		len(m.all("authorize")), m.call("settle", 0)["usage"], m.call("settle", 1)["usage"])
+}
+
+func TestSubrequestGetsItsOwnDecision(t *testing.T) {
+	client := newMock(t, script{"authorize": {ok(allowed), ok(denied)}}).client()
+	expect(t, "429", get(client.ProtectFunc("", func(w http.ResponseWriter, r *http.Request) {
+		client.Protect("")(nil).ServeHTTP(w, httptest.NewRequest("GET", "/admin", nil).WithContext(r.Context()))
+	})))
+}
+
+func TestTimedOutHandlerKeepsSlotAndCosts503(t *testing.T) {
+	for _, isNested := range []bool{false, true} {
+		m, release := newMock(t, script{"authorize": {ok(held)}}), make(chan struct{})
+		client := m.client()
+		handler := http.TimeoutHandler(client.ProtectFunc("api", func(w http.ResponseWriter, r *http.Request) {
+			io.WriteString(w, "discarded")
+			<-release
+			use42(w, r)
+		}), time.Second, "")
+		if isNested {
+			handler = client.Protect("api")(handler)
+		}
+		expect(t, "503 []", get(handler), m.all("settle"))
+		close(release)
+		expect(t, "503 map[input:42]", m.call("settle", 0)["status"], m.call("settle", 0)["usage"])
+	}
+}
+
+func TestPostThatLeavesQueueIsNotStarted(t *testing.T) {
+	for _, length := range []int64{200_000, -1} {
+		m := newMock(t, script{"authorize": {ok("{" + heldFields + `,"delay_seconds":600}`)}})
+		app := httptest.NewServer(m.client().Protect("api")(nil))
+		r := must(http.NewRequest("POST", app.URL, bytes.NewReader(make([]byte, 200_000))))
+		r.ContentLength = length
+		conn := must(net.Dial("tcp", r.Host))
+		expect(t, "<nil> <nil> not_started", r.Write(conn), conn.Close(), m.call("settle", 0)["end"])
+		app.Close()
+	}
+}
+
+func TestQueuedBodyKeepsItsBytesAndError(t *testing.T) {
+	for _, text := range []string{"short", strings.Repeat("long.", bodyBytesMax)} {
+		body := io.MultiReader(strings.NewReader(text), iotest.ErrReader(io.ErrUnexpectedEOF))
+		data, err := io.ReadAll(readAhead(httptest.NewRequest("POST", "/", body), patience))
+		expect(t, "true unexpected EOF", string(data) == text, err)
+	}
+}
+
+func TestDenialKeepsNonASCIIHeader(t *testing.T) {
+	m, w := newMock(t, script{"authorize": {ok(strings.Replace(denied, "7", "é€", 1))}}), httptest.NewRecorder()
+	m.client().Protect("api")(nil).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	expect(t, "é€", w.Header().Get("Retry-After"))
 }

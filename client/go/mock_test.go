@@ -32,8 +32,6 @@ const (
 
 var background = context.Background()
 
-type object = map[string]any
-
 // A script has the responses for each last segment of a path. The last one repeats.
 type script map[string][]http.HandlerFunc
 
@@ -71,7 +69,7 @@ func (m *mock) client(options ...Option) *Client {
 		WithEndpoints(m.URL), WithToken(token), WithTimeout(patience), WithOnError(func(error) {}),
 	}
 	client := MustNew(append(defaults, options...)...)
-	client.renewer.interval = 10 * time.Millisecond
+	client.renewInterval = 10 * time.Millisecond
 	m.t.Cleanup(client.nodes.close)
 	return client
 }

@@ -11,14 +11,12 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
-	"unicode"
 )
 
 const (
+	bodyBytesMax = 1 << 20
 	// idempotencyWindow is how long the decision API remembers an idempotency key.
 	idempotencyWindow = 10 * time.Second
 	// The pause after a round of failures grows, so that callers do not overrun an election.
@@ -28,15 +26,15 @@ const (
 
 // nodes sends each call to one endpoint after another, within one deadline.
 type nodes struct {
-	endpoints     []string
-	current       atomic.Int64 // the index of the endpoint to try first
-	authorization Secret
-	timeout       time.Duration
-	bytesMax      int64
-	transport     http.RoundTripper // not an http.Client, which would follow redirects
-	onError       func(error)
-	lifetime      context.Context // ends with close
-	close         func()
+	endpoints []string
+	current   atomic.Int64 // the index of the endpoint to try first
+	token     Secret
+	timeout   time.Duration
+	bytesMax  int64             // of a response
+	transport http.RoundTripper // not an http.Client, which would follow redirects
+	onError   func(error)
+	lifetime  context.Context // ends with close
+	close     func()
 }
 
 // A call is a request that is safe to repeat.
@@ -45,7 +43,7 @@ type call struct {
 	path       string
 	body       any               // encoded anew for each attempt
 	timeoutMax time.Duration     // 0 for none
-	read       func(reply) error // an error moves on to the next endpoint
+	read       func(reply) error // an error moves on to the next endpoint; default: any object
 	onDoubt    func()            // runs after an attempt that may have arrived, but has no result
 }
 
@@ -63,53 +61,14 @@ func (r reply) decode(into any) error {
 	return nil
 }
 
-func readAcknowledgement(r reply) error { return r.decode(&struct{}{}) }
-
-func newNodes(c config, options []Option) (*nodes, error) {
-	for _, option := range options {
-		option(&c)
-	}
-	if c.timeout <= 0 {
-		return nil, fmt.Errorf("tollgate: the timeout is %v; set a positive one", c.timeout)
-	}
-	n := &nodes{timeout: c.timeout, bytesMax: c.bytesMax, transport: c.transport, onError: c.onError}
-	for i, endpoint := range c.endpoints {
-		endpoint = strings.TrimRight(strings.TrimSpace(endpoint), "/")
-		u, err := url.Parse(endpoint)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" ||
-			strings.ContainsAny(endpoint, "@?#") {
-			// The value may hold a password.
-			return nil, fmt.Errorf("tollgate: endpoint %d is invalid; "+
-				"use a URL like http://127.0.0.1:8080, without credentials or a query", i+1)
-		}
-		n.endpoints = append(n.endpoints, endpoint)
-	}
-	if len(n.endpoints) == 0 {
-		return nil, errors.New("tollgate: there is no endpoint; pass a URL to WithEndpoints")
-	}
-	// A token from a file ends with a newline.
-	if token := strings.TrimSpace(c.token); strings.ContainsFunc(token, unicode.IsControl) {
-		return nil, errors.New("tollgate: the token has a control character; pass the token alone")
-	} else if token != "" {
-		n.authorization = newSecret("Bearer " + token)
-	}
-	if n.onError == nil {
-		n.onError = throttledLog()
-	}
-	n.lifetime, n.close = context.WithCancel(context.Background())
-	if n.transport == nil {
-		transport := NewTransport()
-		context.AfterFunc(n.lifetime, transport.CloseIdleConnections)
-		n.transport = transport
-	}
-	return n, nil
-}
-
 // do returns ErrUnavailable only for an outage. The end of ctx is none: a client that can shorten
 // its request's deadline must not be able to make a limit fail open.
 func (n *nodes) do(ctx context.Context, c call) error {
 	if n.lifetime.Err() != nil {
 		return ErrClosed
+	}
+	if c.read == nil {
+		c.read = func(r reply) error { return r.decode(&struct{}{}) }
 	}
 	timeout := min(n.timeout, cmp.Or(c.timeoutMax, n.timeout))
 	deadline := time.Now().Add(timeout)
@@ -156,12 +115,14 @@ func (n *nodes) do(ctx context.Context, c call) error {
 	return ctx.Err()
 }
 
-func (n *nodes) attempt(ctx context.Context, endpoint string, c call, timeout time.Duration) (err error) {
+func (n *nodes) attempt(ctx context.Context, endpoint string, c call, timeout time.Duration) error {
 	var body []byte
 	if c.body != nil {
-		if body, err = json.Marshal(c.body); err != nil {
-			return err
-		}
+		body, _ = json.Marshal(c.body) // strings and integers always encode
+	}
+	if len(body) > bodyBytesMax {
+		// Sending it could end in a timeout, which may fail open.
+		return mistake(fmt.Sprintf("the call has %d bytes; shorten its values to fit 1 MiB", len(body)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -170,11 +131,11 @@ func (n *nodes) attempt(ctx context.Context, endpoint string, c call, timeout ti
 	if err != nil {
 		inDoubt = !isDialError(err)
 		err = cmp.Or(ctx.Err(), err)
-		if text := redact(err.Error(), n.authorization.Reveal(), body); inDoubt && text != err.Error() {
+		if text := redact(err.Error(), n.token.Reveal(), body); inDoubt && text != err.Error() {
 			err = errors.New(text)
 		}
 	} else if rejection := parseError(r); rejection != nil {
-		rejection.Message = redact(rejection.Message, n.authorization.Reveal(), body)
+		rejection.Message = redact(rejection.Message, n.token.Reveal(), body)
 		inDoubt, err = r.status >= 500, rejection
 	} else if err = c.read(r); err == errMalformed {
 		inDoubt, err = true, fmt.Errorf("status %d: %w", r.status, err)
@@ -192,8 +153,8 @@ func (n *nodes) exchange(ctx context.Context, method, url string, body []byte) (
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("User-Agent", "tollgate-go/"+Version)
-	if authorization := n.authorization.Reveal(); authorization != "" {
-		request.Header.Set("Authorization", authorization)
+	if token := n.token.Reveal(); token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
 	}
 	response, err := n.transport.RoundTrip(request)
 	if err != nil {
@@ -225,13 +186,10 @@ func isDialError(err error) bool {
 
 // sleep returns false if ctx has ended.
 func sleep(ctx context.Context, duration time.Duration) bool {
-	if duration > 0 {
-		timer := time.NewTimer(duration)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-	}
+	timer, cancel := context.WithTimeout(ctx, duration)
+	defer cancel()
+	<-timer.Done()
 	return ctx.Err() == nil
 }
+
+type object = map[string]any

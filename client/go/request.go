@@ -4,6 +4,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -11,16 +12,16 @@ import (
 
 // A Request describes a request to the service. [NewRequest] makes one from an [http.Request].
 type Request struct {
-	Route         string // the route's ID; if it is empty, Method, Host and Path select the route
-	Method        string
-	Scheme        string
-	Host          string
-	Path          string            // with the query, and not decoded
-	Header        http.Header       // with the credentials; names may have any case
-	IP            string            // the client's address, maybe with a port
-	Certificate   string            // the client's verified certificate, as PEM
-	Values        map[string]string // by "context:NAME" or "body:/POINTER"
-	IncludeClaims bool              // fills Identity.Claims
+	Route         string            `json:"route,omitempty"` // if empty, Method, Host and Path select it
+	Method        string            `json:"method,omitempty"`
+	Scheme        string            `json:"scheme,omitempty"`
+	Host          string            `json:"host,omitempty"`
+	Path          string            `json:"-"`                        // with the query, and not decoded
+	Header        http.Header       `json:"-"`                        // with the credentials
+	IP            string            `json:"ip,omitempty"`             // the client's, maybe with a port
+	Certificate   string            `json:"certificate,omitempty"`    // the client's, verified, as PEM
+	Values        map[string]string `json:"values,omitempty"`         // by "context:NAME" or "body:/POINTER"
+	IncludeClaims bool              `json:"include_claims,omitempty"` // fills Identity.Claims
 }
 
 // NewRequest describes r for a route. It takes the address from r.RemoteAddr, never from a header.
@@ -86,12 +87,13 @@ func joinHeaders(header http.Header) map[string]string {
 	return joined
 }
 
-// parseIP returns an invalid address for anything else, such as the peer of a Unix socket.
-func parseIP(text string) netip.Addr {
-	withPort, err := netip.ParseAddrPort(text)
-	address := withPort.Addr()
-	if err != nil {
-		address, _ = netip.ParseAddr(strings.TrimSpace(text))
+// plainIP removes a port and a zone. It returns "" for what is no address, such as a Unix socket.
+func plainIP(text string) string {
+	if host, _, err := net.SplitHostPort(text); err == nil {
+		text = host
 	}
-	return address.WithZone("").Unmap()
+	if address, err := netip.ParseAddr(strings.TrimSpace(text)); err == nil {
+		return address.WithZone("").Unmap().String()
+	}
+	return ""
 }

@@ -6,11 +6,8 @@ import (
 	"sync/atomic"
 )
 
-const (
-	reservePath = "/v1/reserve"
-	// holdSeconds is the term of an extension, and so how long a crash leaves hits held.
-	holdSeconds = 25
-)
+// holdSeconds is the term of an extension, and so how long a crash leaves hits held.
+const holdSeconds = 25
 
 // A Reservation holds hits or slots while the work of [Client.Reserve] runs.
 type Reservation struct {
@@ -18,11 +15,12 @@ type Reservation struct {
 	cost atomic.Pointer[int64]
 }
 
-// SetCost sets the hits to spend, even if the work fails afterwards. A negative cost counts as 0.
+// SetCost sets the hits to spend, even if the work fails afterwards. A negative cost is ignored.
 // Any goroutine may call it until the work returns.
 func (r *Reservation) SetCost(hits int64) {
-	hits = clampHits(hits)
-	r.cost.Store(&hits)
+	if hits >= 0 {
+		r.cost.Store(Ptr(min(hits, hitsMax)))
+	}
 }
 
 // Reserve holds the check's hits and, if the result has Proceed, runs work and returns its error.
@@ -31,52 +29,49 @@ func (r *Reservation) SetCost(hits int64) {
 func (c *Client) Reserve(
 	ctx context.Context, check Check, work func(context.Context, *Reservation) error,
 ) (Result, error) {
-	body := checkJSON{HoldFor: holdSeconds, IdempotencyKey: randomID()}
-	result, err := c.decide(ctx, reservePath, check, body)
-	if !result.Proceed {
-		return result, err
-	}
-	reservation := &Reservation{Result: result}
-	if id := result.reservation.Reveal(); id != "" {
-		// The work may outlast ctx.
-		extending, stop := context.WithCancel(c.nodes.lifetime)
-		go c.extend(extending, id)
-		defer func() {
-			stop()
-			c.endReservation(ctx, id, reservation.cost.Load())
-		}()
-	}
-	if err = work(ctx, reservation); err == nil {
-		reserved := cmp.Or(check.Hits, 1)
-		reservation.cost.CompareAndSwap(nil, &reserved)
-	}
-	return result, err
-}
-
-func (c *Client) extend(ctx context.Context, id string) {
-	for sleep(ctx, c.renewer.interval) {
-		err := c.nodes.do(ctx, call{
-			path:       "/v1/extend",
-			body:       map[string]any{"reservation": id},
-			timeoutMax: renewInterval,
-			read:       readAcknowledgement,
-		})
-		if err != nil && ctx.Err() == nil {
-			c.nodes.onError(err)
+	var reservation Reservation
+	h := &hold{isReservation: true, report: reservation.settlement}
+	decided := make(chan error)
+	c.busy.Add(1)
+	// The call outlasts ctx, because only its response has the ID that frees the hits.
+	go func() {
+		defer c.busy.Add(-1)
+		body := object{"hold_for_seconds": holdSeconds}
+		result, err := c.decide(context.WithoutCancel(ctx), "/v1/reserve", check, body)
+		if reservation.Result, h.id = result, result.reservation.Reveal(); h.id != "" {
+			c.keep(h)
 		}
-		if isFinal(err) {
-			return
+		select {
+		case decided <- err:
+		case <-ctx.Done():
+			c.release(ctx, h)
+		}
+	}()
+	var err error
+	select {
+	case err = <-decided:
+		defer c.release(ctx, h)
+	case <-ctx.Done():
+	}
+	if c.closed.Load() {
+		err = ErrClosed
+	}
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		return unavailableResult(err), err
+	}
+	if reservation.Proceed {
+		if err = work(ctx, &reservation); err == nil {
+			reservation.cost.CompareAndSwap(nil, Ptr(cmp.Or(check.Hits, 1)))
 		}
 	}
+	return reservation.Result, err
 }
 
-// endReservation is safe to repeat after its idempotency key has expired: a reservation ends once.
-func (c *Client) endReservation(ctx context.Context, id string, cost *int64) {
-	path := "/v1/cancel"
-	body := map[string]any{"reservation": id, "idempotency_key": randomID()}
-	if cost != nil {
-		path = "/v1/commit"
-		body["hits"] = *cost
+// settlement is safe to repeat after its idempotency key has expired: a reservation ends once.
+func (r *Reservation) settlement() call {
+	path, body := "/v1/cancel", object{"reservation": r.reservation.Reveal(), "idempotency_key": randomID()}
+	if cost := r.cost.Load(); cost != nil {
+		path, body["hits"] = "/v1/commit", *cost
 	}
-	c.outbox.settle(ctx, call{path: path, body: body, timeoutMax: idempotencyWindow})
+	return call{path: path, body: body, timeoutMax: idempotencyWindow}
 }

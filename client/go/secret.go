@@ -38,7 +38,7 @@ func (s *Secret) UnmarshalText(text []byte) error {
 }
 
 // redact removes a request's secrets from a message, which may quote what it rejects.
-func redact(message, authorization string, request []byte) string {
+func redact(message, token string, request []byte) string {
 	// Shorter values are likelier to be words of the message than credentials.
 	const secretBytesMin = 12
 	var sent struct {
@@ -49,7 +49,7 @@ func redact(message, authorization string, request []byte) string {
 	}
 	_ = json.Unmarshal(request, &sent) // a GET has no body
 	_, query, _ := strings.Cut(sent.Path, "?")
-	values := []string{authorization, query, sent.Ticket, sent.Session, sent.Attempt.Session}
+	values := []string{token, query, sent.Ticket, sent.Session, sent.Attempt.Session}
 	for _, value := range sent.Headers {
 		values = append(values, value)
 	}

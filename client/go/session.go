@@ -8,6 +8,7 @@ type session struct {
 	mu           sync.Mutex
 	last, oldest uint64
 	open         map[uint64]bool // in flight, or waiting to be abandoned
+	doubted      map[uint64]bool // waiting to be abandoned
 }
 
 type attempt struct {
@@ -15,10 +16,6 @@ type attempt struct {
 	Sequence uint64 `json:"sequence"`
 	Oldest   uint64 `json:"oldest"`
 	IsRetry  bool   `json:"is_retry,omitempty"`
-}
-
-func newSession() *session {
-	return &session{id: newSecret(randomID()), open: map[uint64]bool{}}
 }
 
 func (s *session) begin() attempt {
@@ -37,5 +34,34 @@ func (s *session) end(sequences ...uint64) {
 	defer s.mu.Unlock()
 	for _, sequence := range sequences {
 		delete(s.open, sequence)
+		delete(s.doubted, sequence)
 	}
+}
+
+// abandon undoes a call whose request did not run, but may have been charged.
+func (c *Client) abandon(sequence uint64) {
+	c.session.mu.Lock()
+	c.session.doubted[sequence] = true
+	c.session.mu.Unlock()
+	if !c.enqueue(c.abandonBatch) {
+		c.session.end(sequence)
+	}
+}
+
+// abandonBatch is queued once for each sequence, so an earlier run may have left it nothing to do.
+func (c *Client) abandonBatch() (isDone bool) {
+	var batch []uint64
+	c.session.mu.Lock()
+	for sequence := range c.session.doubted {
+		if batch = append(batch, sequence); len(batch) == batchMax {
+			break
+		}
+	}
+	c.session.mu.Unlock()
+	body := object{"session": c.session.id.Reveal(), "sequences": batch}
+	if batch != nil && !c.send(c.nodes.lifetime, call{path: "/v1/authorize/abandon", body: body}) {
+		return false
+	}
+	c.session.end(batch...)
+	return true
 }

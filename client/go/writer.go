@@ -9,21 +9,27 @@ import (
 	"net/http"
 	"runtime"
 	"strconv"
+	"sync"
+	"time"
 )
+
+// endingWaitMax covers a settlement. A handler that runs on for longer still has its slot.
+const endingWaitMax = 250 * time.Millisecond
 
 // A responseWriter observes how the response to a request with a hold ends. It buffers nothing.
 type responseWriter struct {
 	http.ResponseWriter
-	client  *Client
-	request *http.Request
-	caller  caller
+	client   *Client
+	decision *Decision
+	request  *http.Request
+	caller   uint64
 
 	status    int
-	unsent    int64           // the rest of the body in bytes; negative if unknown
-	hasOutput bool            // the body has begun
-	broken    bool            // a write has failed
-	settled   func()          // set once the client may have the whole response
-	conn      context.Context // set by Hijack, and ends when the connection is closed
+	unsent    int64  // the rest of the body in bytes; negative if unknown
+	hasOutput bool   // the body has begun
+	broken    bool   // a write has failed
+	settled   func() // set once the client may have the whole response
+	hijacked  bool
 }
 
 // Unwrap is for [http.ResponseController].
@@ -60,8 +66,11 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		return nil, nil, err
 	}
 	w.start(http.StatusSwitchingProtocols)
-	hijacked := &hijackedConn{Conn: conn}
-	w.conn, hijacked.onClose = context.WithCancel(context.Background())
+	w.hijacked = true
+	// WebSocket handlers often pass their connection to other goroutines.
+	d := w.decision
+	d.users.Add(1)
+	hijacked := &hijackedConn{conn, sync.OnceFunc(func() { go d.leave() })}
 	// The runtime closes a forgotten connection, whose slot would otherwise be renewed for ever.
 	runtime.SetFinalizer(hijacked, func(c *hijackedConn) { c.onClose() })
 	return hijacked, buffer, nil
@@ -80,13 +89,20 @@ func (w *responseWriter) start(status int) {
 	}
 }
 
+// advance makes the caller's next request wait for this one's settlement, if the response has a
+// known length. Any other ends only after the middleware has settled it.
 func (w *responseWriter) advance(count int) {
 	w.start(http.StatusOK)
 	if w.unsent > 0 {
 		w.unsent = max(w.unsent-int64(count), 0)
 	}
 	if w.unsent == 0 && w.settled == nil && !hasLeft(w.request.Context()) {
-		w.settled = w.client.endings.begin(w.caller)
+		ending, cancel := context.WithTimeout(context.Background(), endingWaitMax)
+		w.client.endings.Store(w.caller, ending)
+		w.settled = func() {
+			w.client.endings.CompareAndDelete(w.caller, ending)
+			cancel()
+		}
 	}
 }
 
@@ -99,32 +115,41 @@ func (w *responseWriter) observe(err error) {
 }
 
 // finish settles the request after its handler has returned or panicked.
-func (w *responseWriter) finish(h *hold, returned bool) {
-	client, ctx := w.client, w.request.Context()
-	isWhole := w.settled != nil
+func (w *responseWriter) finish(returned bool) {
+	ctx, isWhole := w.request.Context(), w.settled != nil
 	if isWhole {
 		defer w.settled()
 	}
-	end := endComplete
+	end := "complete"
 	switch {
-	// This comes first, because httputil.ReverseProxy panics when its client leaves.
-	case w.conn == nil && (w.broken || hasLeft(ctx) && !isWhole):
-		end = endCancelled
+	case w.hasTimedOut():
+		end, w.status = "failed", http.StatusServiceUnavailable
+		// This precedes a panic, because httputil.ReverseProxy panics when its client leaves.
+	case !w.hijacked && (w.broken || hasLeft(ctx) && !isWhole):
+		end = "cancelled"
 	case !returned, w.status == 0 && ctx.Err() != nil:
-		end = endFailed
-		if !w.hasOutput && w.conn == nil {
+		end = "failed"
+		if !w.hasOutput && !w.hijacked {
 			w.status = 0 // a status below 400 would claim output, which costs at least the estimate
 		}
 	default:
 		w.status = cmp.Or(w.status, http.StatusOK)
 	}
-	h.readResponse(w.status, w.Header())
-	if returned && w.conn != nil && w.conn.Err() == nil {
-		// WebSocket handlers often pass their connection to other goroutines.
-		context.AfterFunc(w.conn, func() { client.settle(ctx, h, end) })
-		return
+	w.decision.setEnd(end, w.status, w.Header())
+	if !returned {
+		w.decision.settle() // nobody may be left to close a hijacked connection
 	}
-	client.settle(ctx, h, end)
+	w.decision.leave()
+}
+
+// hasTimedOut reports whether an enclosing http.TimeoutHandler has sent 503 instead of the response.
+// Only a write reveals that.
+func (w *responseWriter) hasTimedOut() bool {
+	if w.status == 0 || w.hijacked || w.request.Context().Err() != context.DeadlineExceeded {
+		return false
+	}
+	_, err := w.ResponseWriter.Write(nil)
+	return errors.Is(err, http.ErrHandlerTimeout)
 }
 
 // hasLeft tells a client's departure from a deadline that the service has set.

@@ -116,13 +116,13 @@ func reserve(ctx context.Context, gate *tollgate.Client, in input) object {
 }
 
 func describe(result tollgate.Result, err error) object {
-	outcome := result.Outcome.String()
+	outcome := result.Outcome
 	if err != nil && !errors.Is(err, errRequested) {
 		log.Print(err)
 		outcome = "error"
 	}
-	remaining := []int64{}
-	for _, limit := range result.Limits {
+	remaining := []uint64{}
+	for _, limit := range result.Statuses {
 		remaining = append(remaining, limit.Remaining)
 	}
 	return object{"outcome": outcome, "proceed": result.Proceed, "remaining": remaining}
@@ -133,7 +133,6 @@ func billing(ctx context.Context, _ *tollgate.Client, in input) object {
 		tollgate.WithEndpoints(strings.Split(os.Getenv("ADMIN_URL"), ",")...),
 		tollgate.WithToken(os.Getenv("ADMIN_TOKEN")),
 	))
-	defer admin.Close()
 	must(admin.UpsertClient(ctx, in.Client, tollgate.ClientChange{Tier: &in.Tier}))
 	must(admin.AddCredits(ctx, tollgate.Credits{Limit: "credits", Client: in.Client, Amount: in.Credits}))
 	first := must(admin.CreateKey(ctx, tollgate.KeyRequest{Client: in.Client}))

@@ -32,7 +32,7 @@ func main() {
 	client := func() string {
 		decision, err := gate.Authorize(context.Background(), request)
 		check(err)
-		return decision.Outcome.String()
+		return string(decision.Outcome)
 	}
 	bare := newBare()
 	var clientTimes, bareTimes []float64
