@@ -17,9 +17,9 @@ export default defineConfig(
     },
   },
   {
-    // These files must also run in Deno, Bun and Workers.
+    // These files must also run in Deno and Bun.
     files: ["src/*.ts"],
-    ignores: ["src/express.ts"],
+    ignores: ["src/express*.ts"],
     rules: {
       "no-restricted-imports": ["error", { patterns: [{ regex: "^[^.]" }] }],
       "no-restricted-globals": ["error", "Buffer", "process", "setImmediate"],

@@ -1,26 +1,69 @@
-// The calls of a billing backend. They have another listener and token than decisions.
+// The calls of a billing backend. Fields have the names of the admin API, and times are RFC 3339.
 
-import type {
-  ApiKey,
-  Balance,
-  ClientChange,
-  ClientRecord,
-  Credits,
-  HistoryQuery,
-  IssuedKey,
-  KeyOptions,
-  RotateOptions,
-  UsageRow,
-  UsageTotal,
-} from "./admin-types.js";
-import { errorReporter, type OnError, TollgateError, UnavailableError } from "./errors.js";
-import { isObject } from "./exchange.js";
-import { environment } from "./runtime.js";
-import { Transport } from "./transport.js";
-import type { TollgateOptions } from "./types.js";
-import { text, texts } from "./wire.js";
+import { errorReporter, type OnError, TollgateError } from "./errors.js";
+import { isObject, type Json, Transport } from "./transport.js";
+import type { Optional, TollgateOptions } from "./types.js";
 
-type Json = Record<string, unknown>;
+/** A record of the admin API. The OpenAPI document describes the fields that have no type here. */
+interface AdminRecord extends Json {
+  /** Likely mistakes, such as a tier that is not configured. */
+  warnings?: string[];
+}
+
+/** In a change, absent fields stay as they are, and null removes a value. */
+export interface ClientFields {
+  tier: string | null;
+  status: "active" | "suspended";
+  billing_day: number | null;
+  /** The client's own quotas, such as `{ monthly: "250000", rate: "50/s" }`. */
+  limits: Record<string, string | null>;
+  labels: Record<string, string | null>;
+  providers: string[];
+}
+
+export interface KeyFields {
+  name: string;
+  user: string | null;
+  tier: string | null;
+  roles: string[];
+  scopes: string[];
+  limits: Record<string, string>;
+}
+
+export interface ApiKey extends KeyFields, AdminRecord {
+  id: string;
+  client: string;
+  status: "active" | "suspended" | "revoked";
+  created_at: string;
+  expires_at: string | null;
+}
+
+/** `secret` is for your customer. Logging, spreading and `JSON.stringify` leave it out. */
+export type IssuedKey = ApiKey & { readonly secret: string };
+
+/** An `idempotency_key`, such as an order's ID, makes your own repeats return the same key. */
+type Issue<Fields> = Optional<Fields & { idempotency_key: string }>;
+
+export interface UsageRow extends AdminRecord {
+  limit: string;
+  /** The counter's other values, such as `route=orders`. */
+  of: string;
+  /** The quota. */
+  number: number;
+  hits: number;
+  remaining: number;
+  /** If true, `number` and `remaining` do not apply. */
+  unlimited?: boolean;
+}
+
+export interface UsageTotal extends AdminRecord {
+  client: string | null;
+  limit: string;
+  date: string;
+  used: number;
+  /** Whether the window has ended. */
+  closed: boolean;
+}
 
 /**
  * Manages customers, with a token of the role `billing`. Retries count once.
@@ -33,126 +76,82 @@ export class TollgateAdmin {
 
   /** Defaults: `TOLLGATE_ADMIN_URL` or else http://127.0.0.1:6070, `TOLLGATE_ADMIN_TOKEN`, 10 s. */
   constructor(options: TollgateOptions = {}) {
-    this.#transport = new Transport(options, {
-      endpoints: environment("TOLLGATE_ADMIN_URL") ?? "http://127.0.0.1:6070",
-      token: environment("TOLLGATE_ADMIN_TOKEN"),
-      timeoutMs: 10_000,
-      bytesMax: 16 << 20,
-    });
+    this.#transport = new Transport(options, "TOLLGATE_ADMIN");
     this.#onError = errorReporter(options.onError);
   }
 
   /** Creates a client's record, or changes the given fields. */
-  async upsertClient(name: string, change: ClientChange = {}): Promise<ClientRecord> {
-    const { after } = await this.#call("PUT", `/v1/clients/${segment(name)}`, "after", change);
-    return readRecord(after) as ClientRecord;
+  async upsertClient(name: string, change: Optional<ClientFields> = {}) {
+    const { after } = await this.#call("PUT", `/v1/clients/${encode(name)}`, change, "after");
+    return after as ClientFields & AdminRecord;
   }
 
-  createKey(client: string, options: KeyOptions = {}): Promise<IssuedKey> {
+  /** Issues a key for a client. */
+  async createKey(client: string, options: Issue<KeyFields & { expires_seconds: number }> = {}) {
     return this.#issue("/v1/keys", { ...options, client });
   }
 
-  /** Gives a key a new secret. */
-  async rotateKey(id: string, options: RotateOptions = {}): Promise<IssuedKey> {
-    return this.#issue(`/v1/keys/${segment(id)}/rotate`, options);
+  /** Gives a key a new secret. The previous one stays valid for the overlap, by default a day. */
+  async rotateKey(id: string, options: Issue<{ overlap_seconds: number }> = {}) {
+    return this.#issue(`/v1/keys/${encode(id)}/rotate`, options);
   }
 
   /** Rejects a key for good. */
-  async revokeKey(id: string): Promise<ApiKey> {
-    const { after } = await this.#call("PATCH", `/v1/keys/${segment(id)}`, "after", {
-      status: "revoked",
-    });
-    return readRecord(after) as ApiKey;
+  async revokeKey(id: string): Promise<void> {
+    await this.#call("PATCH", `/v1/keys/${encode(id)}`, { status: "revoked" }, "after");
   }
 
   /** Returns all of a client's keys, without their secrets. */
   async listKeys(client: string): Promise<ApiKey[]> {
-    const keys = await this.#list("/v1/keys", "keys", { client: validName(client) });
-    return keys.map(readRecord) as ApiKey[];
+    return this.#list(`/v1/keys?client=${encode(client)}`, "keys");
   }
 
-  async addCredits(client: string, credits: Credits): Promise<Balance> {
+  /** Adds to a limit with `window: never`. An `id`, such as a payment's, counts only once. */
+  async addCredits(client: string, credits: { limit: string; amount: number; id?: string }) {
     const body = { ...credits, client, id: credits.id ?? crypto.randomUUID() };
-    return readRecord(await this.#call("POST", "/v1/credits", "balance", body)) as Balance;
+    const result = await this.#call("POST", "/v1/credits", body, "balance");
+    return result as { balance: number; repeated: boolean } & AdminRecord;
   }
 
   /** Returns a client's used and remaining quotas now. */
   async usage(client: string): Promise<UsageRow[]> {
-    return (await this.#list("/v1/usage", "limits", { client })).map(readFields) as UsageRow[];
+    return this.#list(`/v1/usage?client=${encode(client)}`, "limits");
   }
 
-  /** Returns the totals of metered limits, for invoices. */
-  async usageHistory(query: HistoryQuery = {}): Promise<UsageTotal[]> {
-    return (await this.#list("/v1/usage/history", "totals", query)).map(readFields) as UsageTotal[];
+  /** Returns the totals of metered limits, for invoices. A period is like `2026-11`. */
+  async usageHistory(query: Optional<Record<"client" | "name" | "period" | "by", string>> = {}) {
+    const pairs = Object.entries(query).flatMap(([name, value]) =>
+      value === undefined ? [] : `${name}=${encode(value)}`,
+    );
+    return this.#list<UsageTotal>(`/v1/usage/history?${pairs.join("&")}`, "totals");
   }
 
   async #issue(path: string, options: Json): Promise<IssuedKey> {
-    const body = { ...options, idempotencyKey: options.idempotencyKey ?? crypto.randomUUID() };
-    const { issued, key } = await this.#call("POST", path, "key", body);
-    return Object.defineProperty(readRecord(issued), "secret", { get: () => key }) as IssuedKey;
+    const body = { ...options, idempotency_key: options.idempotency_key ?? crypto.randomUUID() };
+    const { issued, key } = await this.#call("POST", path, body, "key");
+    return Object.defineProperty(issued, "secret", { get: () => key }) as IssuedKey;
   }
 
-  async #list(path: string, field: string, filter: Record<string, string | undefined>) {
-    const query = new URLSearchParams();
-    for (const [name, value] of Object.entries(filter))
-      if (value !== undefined) query.set(name, value);
-    const pages: unknown[] = [];
-    for (;;) {
-      const page = await this.#call("GET", `${path}?${query.toString()}`, field);
-      pages.push(page[field]);
-      const next = text(page.next);
-      if (!next) return pages.flat();
-      query.set("after", next);
-    }
+  async #list<Item>(path: string, field: string, after = ""): Promise<Item[]> {
+    const page = await this.#call("GET", path + after, null, field);
+    const items = page[field] as Item[];
+    if (!page.next || typeof page.next !== "string") return items;
+    return items.concat(await this.#list(path, field, `&after=${encode(page.next)}`));
   }
 
   /** A response without the `expected` field is not Tollgate's. */
-  async #call(method: string, path: string, expected: string, fields?: Json): Promise<Json> {
-    const body = fields ? writeFields(fields) : null;
-    const result = await this.#transport.call({
-      method,
-      path,
-      body: () => body,
-      read: ({ status, json }) => (status < 300 && json[expected] != null ? json : undefined),
-    });
-    if (result instanceof UnavailableError) throw result;
-    const record = [result.after, result.issued].find(isObject) ?? result;
-    for (const warning of texts(record.warnings))
-      this.#onError(new TollgateError("warning", warning));
+  async #call(method: string, path: string, body: Json | null, expected: string): Promise<Json> {
+    const read = (json: Json, { ok }: Response) => (ok && expected in json ? json : undefined);
+    const result = await this.#transport.call(path, body, { method, read });
+    if (result instanceof TollgateError) throw result;
+    const { warnings }: AdminRecord = [result.after, result.issued].find(isObject) ?? result;
+    for (const warning of warnings ?? []) this.#onError(new TollgateError("warning", warning));
     return result;
   }
 }
 
 /** A missing name would list every client's keys, and URLs resolve dots even if they are encoded. */
-function validName(name: string): string {
-  if (name && name !== "." && name !== "..") return name;
-  throw new TypeError(`${JSON.stringify(name)} names nothing; give a client's name or a key's ID`);
-}
-
-function segment(name: string): string {
-  return encodeURIComponent(validName(name));
-}
-
-/** Renames only the top level, because the keys of `labels` and `limits` are the user's. */
-function writeFields(fields: Json): string {
-  const json: Json = {};
-  for (const [name, value] of Object.entries(fields)) {
-    json[name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)] = value;
-  }
-  return JSON.stringify(json);
-}
-
-function readFields(json: unknown): object {
-  const fields: Json = {};
-  if (!isObject(json)) return fields;
-  for (const [name, value] of Object.entries(json)) {
-    if (name.endsWith("_64")) continue;
-    fields[name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase())] =
-      json[`${name}_64`] ?? value;
-  }
-  return fields;
-}
-
-function readRecord(json: unknown): object {
-  return { warnings: [], ...readFields(json) };
+function encode(name: string): string {
+  if (name && name !== "." && name !== "..") return encodeURIComponent(name);
+  throw new TypeError(`${JSON.stringify(name)} names nothing; give a name or an ID`);
 }

@@ -3,25 +3,22 @@
 /** The base of the client's errors. Match on `code`, not on the message. */
 export class TollgateError extends Error {
   override name = "TollgateError";
+  readonly code: string;
 
-  constructor(
-    readonly code: string,
-    message: string,
-  ) {
+  constructor(code: string, message: string) {
     super(message);
+    this.code = code;
   }
 }
 
-/** Tollgate rejected the call itself, as with a bad token or an unknown limit. No retry helps. */
+/** The call itself is at fault, as with a bad token or an unknown limit. It never fails open. */
 export class RejectedError extends TollgateError {
-  override name = "RejectedError";
+  override readonly name = "RejectedError";
+  readonly status: number;
 
-  constructor(
-    code: string,
-    message: string,
-    readonly status: number,
-  ) {
+  constructor(code: string, message: string, status: number) {
     super(code, message);
+    this.status = status;
   }
 }
 
@@ -30,7 +27,7 @@ export class RejectedError extends TollgateError {
  * `bad_response`, or one of Tollgate's, such as `no_leader`.
  */
 export class UnavailableError extends TollgateError {
-  override name = "UnavailableError";
+  override readonly name = "UnavailableError";
 }
 
 export type OnError = (error: TollgateError) => void;
@@ -40,13 +37,11 @@ const LOG_INTERVAL_MS = 10_000;
 
 /** Returns a callback that never throws, so that a broken logger cannot lose a settlement. */
 export function errorReporter(onError?: (error: TollgateError) => unknown): OnError {
-  const loggedAt = new Map<string, number>();
-  const log: OnError = (error) => {
-    const now = performance.now();
-    for (const [code, at] of loggedAt) if (now - at >= LOG_INTERVAL_MS) loggedAt.delete(code);
-    if (loggedAt.has(error.code)) return;
-    loggedAt.set(error.code, now);
-    console.warn(`tollgate: ${error.code}: ${error.message}`);
+  const quietUntil = new Map<string, number>();
+  const log: OnError = ({ code, message }) => {
+    if (performance.now() < (quietUntil.get(code) ?? 0)) return;
+    quietUntil.set(code, performance.now() + LOG_INTERVAL_MS);
+    console.warn(`tollgate: ${code}: ${message}`);
   };
   if (!onError) return log;
   return (error) => {

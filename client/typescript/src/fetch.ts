@@ -1,126 +1,68 @@
-// A wrapper for handlers from `Request` to `Response`: Next.js, Deno, Bun, Workers and Hono.
+// A wrapper for handlers from `Request` to `Response`, as in Hono, Next.js, Deno and Bun.
 
 import type { Tollgate } from "./client.js";
-import { isObject } from "./exchange.js";
-import { admitIncoming, encodeBytes, ORPHAN_MS, type RouteOptions } from "./middleware.js";
-import { unref, waitAtMost } from "./runtime.js";
-import type { Admission, OpenAdmission, Optional, RequestEnd } from "./types.js";
-
-export type ProtectOptions = RouteOptions<Request> &
-  Optional<{
-    /**
-     * Keeps a serverless function alive for its reports, such as `after` of Next.js. Default: the
-     * `waitUntil` of one of the handler's arguments, as in Workers.
-     */
-    waitUntil: (promise: Promise<unknown>) => void;
-    /** Turns the handler's exception into a response with rate-limit headers. Default: rethrow. */
-    errorResponse: (error: unknown) => Response | Promise<Response>;
-  }>;
-
-/** What Workers, Deno and Bun pass after the request. */
-interface Platform {
-  waitUntil?: (promise: Promise<unknown>) => void;
-  remoteAddr?: { hostname?: string };
-  requestIP?: (request: Request) => { address: string } | null;
-}
+import { admitIncoming, encodeHeaders, layers, type RouteOptions, toValues } from "./middleware.js";
+import { unref, wait } from "./runtime.js";
+import { joinHeaders } from "./session.js";
+import { isObject } from "./transport.js";
+import type { Admission, End } from "./types.js";
 
 /** nginx's status for a client that has left. Only logs show it. */
 const CLIENT_LEFT = 499;
+/** A server starts to read a body at once, unless outer middleware has dropped the response. */
+const FIRST_READ_MS = 10_000;
+/** Some servers just stop reading if a client leaves. This is nginx's `send_timeout`. */
+const STALL_MS = 60_000;
 
 /**
  * Runs `handler` only for allowed requests, and holds their slots until the response's body ends.
  * The handler gets the request, the decision, and then the platform's other arguments.
  */
-export function protect<
-  Req extends Request = Request,
-  Rest extends unknown[] = [],
-  Result extends Response | undefined = Response,
->(
+export function protect<Req extends Request = Request, Rest extends unknown[] = []>(
   tollgate: Tollgate,
-  route: string | ProtectOptions,
-  handler: (request: Req, admission: Admission, ...rest: Rest) => Result | Promise<Result>,
-): (request: Req, ...rest: Rest) => Promise<Response | Result> {
-  const options: ProtectOptions = typeof route === "string" ? { route } : route;
+  route: string | RouteOptions<[Req, ...never[]]>,
+  handler: (request: Req, admission: Admission, ...rest: Rest) => Response | Promise<Response>,
+): (request: Req, ...rest: Rest) => Promise<Response> {
   return async (request, ...rest) => {
-    const platforms: Platform[] = rest.filter(isObject);
-    const context = options.waitUntil ? options : platforms.find((item) => item.waitUntil);
-    let onEnd: (() => void) | undefined;
-    context?.waitUntil?.(
-      new Promise<void>((resolve) => (onEnd = resolve)).then(() => tollgate.flush()),
-    );
-
-    let decision;
+    const outer = layers.get(request) ?? [];
+    const url = new URL(request.url);
+    // The options may declare other arguments of the platform than the handler does.
+    const args: [Req, ...never[]] = [request, ...(rest as unknown[] as never[])];
+    const decision = await admitIncoming(tollgate, route, args, {
+      method: request.method,
+      scheme: url.protocol.slice(0, -1),
+      // Next.js puts its own address into the URL.
+      host: request.headers.get("host") ?? url.host,
+      path: request.url,
+      headers: joinHeaders(request.headers),
+      signal: request.signal,
+    });
+    if (!decision) return new Response(null, { status: CLIENT_LEFT });
+    const { status, body } = decision.response;
+    const headers = encodeHeaders(decision.response.headers);
+    if (!decision.allowed) return new Response(body || null, { status, headers });
     try {
-      decision = await admitIncoming(tollgate, options, request, describe(request, platforms));
+      let response = await handler(request, decision, ...rest);
+      // Platforms recognize a WebSocket by the very response.
+      if (response.status !== 101) response = withHeaders(response, headers);
+      return decision.held ? await settleAfterBody(request, response, decision) : response;
     } catch (error) {
-      if (request.signal.aborted) return new Response(null, { status: CLIENT_LEFT });
-      throw error;
+      // Frameworks send a thrown response, or the status of a thrown HTTP error.
+      const status = isObject(error) ? Number(error.status ?? error.statusCode) : 500;
+      if (status < 500) await decision.settle("complete", { status });
+      else if (request.signal.aborted) await decision.settle("cancelled");
+      else await decision.settle("failed", { status });
+      throw error instanceof Response ? withHeaders(error, headers) : error;
     } finally {
-      if (!decision?.allowed || !decision.held) onEnd?.();
-    }
-    const { status, headers, body } = decision.response;
-    if (!decision.allowed) return withHeaders(new Response(body || null, { status }), headers);
-
-    const settle = settler(decision, onEnd);
-    try {
-      const result = await handler(request, decision, ...rest);
-      // Platforms recognize a WebSocket by the very response, and Bun by its absence.
-      if (!result || result.status < 200) {
-        void settle("complete", result);
-        return result;
-      }
-      const response = withHeaders(result, headers);
-      return decision.held ? await settleAfterBody(request, response, settle) : response;
-    } catch (error) {
-      let response;
-      try {
-        if (!options.errorResponse) throw error;
-        response = withHeaders(await options.errorResponse(error), headers);
-        return response;
-      } finally {
-        // Some frameworks take a thrown response as the result.
-        if (error instanceof Response) await settle("complete", response ?? error);
-        else await settle(request.signal.aborted ? "cancelled" : "failed", response);
-      }
+      // A later call with the same object is a new request.
+      layers.set(request, outer);
     }
   };
 }
 
-type Settle = (end: RequestEnd, response?: Response, hasOutput?: boolean) => Promise<void>;
-
-function settler(admission: OpenAdmission, onEnd: (() => void) | undefined): Settle {
-  return async (end, response, hasOutput = false) => {
-    await admission.settle(
-      end,
-      response && {
-        status: response.status,
-        hasOutput,
-        header: (name) => response.headers.get(name),
-      },
-    );
-    onEnd?.();
-  };
-}
-
-function describe(request: Request, [platform]: Platform[]) {
-  const url = new URL(request.url);
-  return {
-    method: request.method,
-    scheme: url.protocol.slice(0, -1),
-    // Next.js puts its own address into the URL.
-    host: request.headers.get("host") ?? url.host,
-    // `pathname` would resolve dot segments that Deno has left in place.
-    path: request.url.replace(/^[^/]*\/\/[^/]*/, ""),
-    headers: [...request.headers],
-    ip: platform?.remoteAddr?.hostname ?? platform?.requestIP?.(request)?.address,
-    signal: request.signal,
-  };
-}
-
-function withHeaders(response: Response, headers: Record<string, string>): Response {
+function withHeaders(response: Response, headers: [string, string][]): Response {
   const addTo = (target: Response) => {
-    for (const [name, value] of Object.entries(headers))
-      target.headers.set(name, encodeBytes(value));
+    for (const [name, value] of headers) target.headers.set(name, value);
     return target;
   };
   try {
@@ -132,55 +74,41 @@ function withHeaders(response: Response, headers: Record<string, string>): Respo
 }
 
 /** Settles before the body's end leaves, because a platform may freeze the process after it. */
-async function settleAfterBody(request: Request, response: Response, settle: Settle) {
-  const { method, signal } = request;
-  // Bun derives a content type from the body only until that is read.
-  const init = {
-    status: response.status,
-    statusText: response.statusText,
-    headers: response.headers,
-  };
-  if (!response.body || method === "HEAD" || signal.aborted) {
-    response.body?.cancel().catch(() => undefined);
-    await settle(signal.aborted ? "cancelled" : "complete", response);
-    return response.body ? new Response(null, init) : response;
-  }
-  const reader = response.body.getReader();
-  let isCancelled = false;
-  let hasOutput = false;
-  const finish = (end: RequestEnd) => {
-    clearTimeout(unread);
-    signal.removeEventListener("abort", onAbort);
-    return settle(end, response, hasOutput);
-  };
-  const cancel = async (reason: unknown) => {
-    if (isCancelled) return;
-    isCancelled = true;
+async function settleAfterBody(request: Request, response: Response, admission: Admission) {
+  const { status, statusText, headers, body } = response;
+  const sent = { status, values: toValues("header", headers), hasOutput: false };
+  // The client's leaving is the likely cause of this error, and must not make the work free.
+  if (request.signal.aborted && status >= 500) sent.status = 0;
+  const reader = body?.getReader();
+  let stall: ReturnType<typeof setTimeout> | undefined;
+  let ending: Promise<void> | undefined;
+  const finish = (end: End) => {
+    clearTimeout(stall);
+    request.signal.removeEventListener("abort", cancel);
+    const settle = () => admission.settle(request.signal.aborted ? "cancelled" : end, sent);
     // The source may report its usage while it stops.
-    await waitAtMost(
-      ORPHAN_MS,
-      reader.cancel(reason).catch(() => undefined),
-    );
-    await finish("cancelled");
+    return (ending ??= wait(STALL_MS, reader?.cancel() ?? Promise.resolve()).then(settle, settle));
   };
-  // This keeps the request alive: in Node, the signal of a collected request never aborts.
-  const onAbort = () => void cancel(request.signal.reason);
-  signal.addEventListener("abort", onAbort);
-  // Outer middleware may drop the response without reading or cancelling it.
-  const unread = unref(setTimeout(() => void finish("cancelled"), ORPHAN_MS));
+  const cancel = () => void finish("cancelled");
+  if (!reader || request.method === "HEAD" || request.signal.aborted) {
+    await finish("complete");
+    return reader ? new Response(null, { status, statusText, headers }) : response;
+  }
+  request.signal.addEventListener("abort", cancel);
+  stall = unref(setTimeout(() => void finish("failed"), FIRST_READ_MS));
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>) => {
-    clearTimeout(unread);
-    const read = await reader.read().catch(async (error: unknown) => {
-      await finish(signal.aborted ? "cancelled" : "failed");
+    clearTimeout(stall);
+    // A body that was cut off must not look complete.
+    if (ending && !request.signal.aborted) throw new Error("the response was unread for too long");
+    const { done, value } = await reader.read().catch(async (error: unknown) => {
+      await finish("failed");
       throw error;
     });
-    if (read.done) {
-      if (!isCancelled) await finish("complete");
-      controller.close();
-    } else {
-      hasOutput ||= read.value.length > 0;
-      controller.enqueue(read.value);
-    }
+    if (done) return finish("complete").then(() => controller.close());
+    sent.hasOutput ||= value.length > 0;
+    stall = unref(setTimeout(cancel, STALL_MS));
+    controller.enqueue(value);
   };
-  return new Response(new ReadableStream({ pull, cancel }, { highWaterMark: 0 }), init);
+  const stream = new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
+  return new Response(stream, { status, statusText, headers });
 }

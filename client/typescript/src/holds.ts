@@ -3,146 +3,107 @@
 import { type OnError, TollgateError } from "./errors.js";
 import type { Outbox } from "./outbox.js";
 import { unref } from "./runtime.js";
-import type { Transport } from "./transport.js";
-import type { Allowed, OpenAdmission, Report, ResponseSummary, Usage } from "./types.js";
-import { BATCH_MAX, type Hold, texts, toCount } from "./wire.js";
+import type { Json } from "./transport.js";
+import type { Admission, Allowed } from "./types.js";
+
+export interface Hold {
+  id: string;
+  ticket: string;
+  reads?: string[];
+}
 
 /** A hold lasts for 25 s, so it survives several failed renewals. */
 export const RENEW_INTERVAL_MS = 5000;
-/** Holds that fall due within this time share a call. */
-const BATCH_WINDOW_MS = 250;
-
-const COUNTS = [
-  ["input", "input"],
-  ["output", "output"],
-  ["cacheRead", "cache_read"],
-  ["cacheWrite", "cache_write"],
-  ["reasoning", "reasoning"],
-] as const;
-
-const NOT_HELD = { held: false, report: () => undefined, settle: () => Promise.resolve() };
+/** The most holds that one renewal takes. */
+const BATCH_MAX = 64;
+/** Keeps a settlement below the size of a call. */
+const TEXT_MAX = 4096;
+const USAGE = ["input", "output", "cache_read", "cache_write", "reasoning", "model"] as const;
+export const NOT_HELD = { held: false, report: () => undefined, settle: () => Promise.resolve() };
 
 export class Holds {
-  readonly #transport: Transport;
-  readonly #outbox: Outbox;
-  readonly #onError: OnError;
-  /** Each hold has its own timer, because Workers end a timer with the request that started it. */
-  readonly #timers = new Map<string, ReturnType<typeof setInterval>>();
-  readonly #due = new Set<string>();
+  readonly #running = new Map<string, Admission["settle"]>();
+  #timer: ReturnType<typeof setInterval> | undefined;
 
-  constructor(transport: Transport, outbox: Outbox, onError: OnError) {
-    this.#transport = transport;
-    this.#outbox = outbox;
-    this.#onError = onError;
+  constructor(readonly outbox: Outbox) {}
+
+  get size(): number {
+    return this.#running.size;
   }
 
-  open(decision: Allowed, hold: Hold | undefined): OpenAdmission {
+  /** The admission leaves out what Tollgate would reject, because that would free nothing. */
+  open(decision: Allowed, hold: Hold | undefined): Admission {
     if (!hold) return Object.assign(decision, NOT_HELD);
-    this.#timers.set(hold.id, unref(setInterval(() => this.#markDue(hold.id), RENEW_INTERVAL_MS)));
-    const values: Record<string, unknown> = {};
-    const usage: Record<string, number | string> = {};
-    let status: number | undefined;
+    if (this.size === 0) this.#timer = unref(setInterval(() => this.#renew(), RENEW_INTERVAL_MS));
+    const { onError } = this.outbox;
+    const body: Json & { usage?: Json; values?: Json } = { ticket: hold.ticket };
     let settlement: Promise<void> | undefined;
-    return {
-      ...decision,
-      held: true,
-      report: (report: Report) => {
-        if (settlement) {
-          const message =
-            "ignored a report after the end of its request; report before the response ends";
-          this.#onError(new TollgateError("late_report", message));
-          return;
-        }
-        if (report.usage) Object.assign(usage, this.#writeUsage(report.usage));
-        Object.assign(values, report.values);
-        status = report.status ?? status;
-      },
-      settle: (end, response) => {
-        if (settlement) return settlement;
-        this.#stop(hold.id);
-        status ??= response?.status;
-        // With a status below 400, Tollgate would charge the failure for its output.
-        if (end === "failed" && !response?.hasOutput && Number(status) < 400) status = undefined;
-        const body = {
-          ticket: hold.ticket,
-          end,
-          status: /^[1-5]\d\d$/.test(String(status)) ? Number(status) : undefined,
-          usage: Object.keys(usage).length > 0 ? usage : undefined,
-          values: writeValues(hold.reads, values, response),
-        };
-        settlement = this.#outbox.send({
-          send: () => this.#transport.post("/v1/authorize/settle", body),
-        });
-        return settlement;
-      },
-    };
-  }
 
-  #markDue(id: string): void {
-    this.#due.add(id);
-    // Only the first of a batch's timers finds its hold still due.
-    const renew = () => {
-      if (!this.#due.has(id)) return;
-      const due = [...this.#due];
-      this.#due.clear();
-      while (due.length > 0) void this.#renew(due.splice(0, BATCH_MAX));
-    };
-    unref(setTimeout(renew, BATCH_WINDOW_MS));
-  }
-
-  async #renew(holds: string[]): Promise<void> {
-    try {
-      const { lost } = await this.#transport.post("/v1/authorize/renew", { holds });
-      for (const id of texts(lost)) {
-        if (!this.#stop(id)) continue;
-        const message =
-          "the hold of a running request expired or was released, so other requests can take its slot";
-        this.#onError(new TollgateError("hold_lost", message));
+    const report: Admission["report"] = ({ usage, values, status }) => {
+      if (settlement) {
+        onError(new TollgateError("late_report", "ignored a report; its request has ended"));
+        return;
       }
-    } catch (error) {
-      if (error instanceof TollgateError) this.#onError(error);
+      for (const name of USAGE) {
+        const value = usage?.[name];
+        if (value == null) continue;
+        const valid = name === "model" ? toText(value) : toCount(name, value, onError);
+        if (valid !== undefined) (body.usage ??= {})[name] = valid;
+      }
+      for (const name of hold.reads ?? [])
+        if (values?.[name] != null) (body.values ??= {})[name] = toText(values[name]);
+      if (/^[1-5]\d\d$/.test(String(status))) body.status = Number(status);
+    };
+    const settle: Admission["settle"] = (end, response = {}) => {
+      if (settlement) return settlement;
+      this.#stop(hold.id);
+      // What the handler has reported comes before what its response shows.
+      const { status = response.status, values } = body as typeof response;
+      report({ status, values: { ...response.values, ...values } });
+      // With a status below 400, Tollgate would charge the failure for its output.
+      if (end === "failed" && !response.hasOutput && Number(status) < 400) delete body.status;
+      settlement = this.outbox.send({ path: "/v1/authorize/settle", body: { ...body, end } });
+      return settlement;
+    };
+    this.#running.set(hold.id, settle);
+    return { ...decision, held: true, report, settle };
+  }
+
+  cancelAll(): void {
+    for (const settle of this.#running.values()) void settle("cancelled");
+  }
+
+  #renew(): void {
+    const { transport, onError } = this.outbox;
+    for (const due = [...this.#running.keys()]; due.length > 0;) {
+      const holds = due.splice(0, BATCH_MAX);
+      void transport.post("/v1/authorize/renew", { holds }).then((result) => {
+        const message = "a running request's hold has ended, so others can take its slot";
+        if (result instanceof TollgateError) onError(result);
+        else
+          for (const id of [result.lost].flat())
+            if (this.#stop(String(id))) onError(new TollgateError("hold_lost", message));
+      });
     }
   }
 
   /** Returns whether the hold was running. */
   #stop(id: string): boolean {
-    clearInterval(this.#timers.get(id));
-    this.#due.delete(id);
-    return this.#timers.delete(id);
-  }
-
-  /** Leaves out what Tollgate would reject, because a rejected settlement frees nothing. */
-  #writeUsage(usage: Usage): Record<string, number | string> {
-    const json: Record<string, number | string> = {};
-    for (const [name, field] of COUNTS) {
-      const count = toCount(usage[name]);
-      if (count !== undefined) json[field] = count;
-      else if (usage[name] != null) {
-        const message = `ignored usage.${name} of ${usage[name]}; report a number from 0`;
-        this.#onError(new TollgateError("invalid_usage", message));
-      }
-    }
-    if (usage.model) json.model = wellFormed(usage.model);
-    return json;
+    const wasRunning = this.#running.delete(id);
+    if (this.size === 0) clearInterval(this.#timer);
+    return wasRunning;
   }
 }
 
-function writeValues(
-  reads: string[],
-  reported: Record<string, unknown>,
-  response?: ResponseSummary,
-) {
-  let values: Record<string, string> | undefined;
-  for (const read of reads) {
-    const [part, name = ""] = read.split(":");
-    let value = reported[read];
-    if (part === "header" || part === "trailer") value ??= response?.[part]?.(name);
-    if (value != null) (values ??= {})[read] = wellFormed(value);
-  }
-  return values;
+/** Returns the nearest count that Tollgate accepts, or reports that there is none. */
+export function toCount(name: string, value: unknown, onError: OnError): number | undefined {
+  if (typeof value === "number" && Number.isFinite(value) && value >= 0)
+    return Math.min(Math.ceil(value), Number.MAX_SAFE_INTEGER);
+  const message = `ignored ${name} of ${String(value)}; give a number from 0`;
+  onError(new TollgateError("invalid_usage", message));
+  return undefined;
 }
 
-/** JSON with half a surrogate pair is not UTF-8. */
-function wellFormed(value: unknown): string {
-  return String(value).replace(/\p{Surrogate}/gu, "\ufffd");
+function toText(value: unknown): string {
+  return String(value).slice(0, TEXT_MAX);
 }

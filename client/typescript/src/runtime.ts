@@ -1,42 +1,30 @@
-// Timers and the environment, which differ between Node, Deno, Bun and Workers.
+// The environment and timers.
+
+/** A limit this long only guards against stuck work, and must not delay the exit of a process. */
+const LAST_RESORT_MS = 30_000;
 
 export function environment(name: string): string | undefined {
-  try {
-    return globalThis.process.env[name] || undefined;
-  } catch {
-    // Workers may have no `process`, and Deno throws without --allow-env.
-    return undefined;
-  }
+  return "process" in globalThis ? globalThis.process.env[name] || undefined : undefined;
 }
 
-/** Lets the process exit while the timer runs. */
+/** Lets the process exit while the timer runs. Outside Node, a timer may be a number. */
 export function unref<Timer extends number | { unref(): unknown }>(timer: Timer): Timer {
   if (typeof timer === "object") timer.unref();
-  else (globalThis as { Deno?: { unrefTimer(id: number): void } }).Deno?.unrefTimer(timer);
   return timer;
 }
 
-/** Resolves after `ms`, or as soon as the signal aborts. */
-export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const wake = () => {
+/** Settles as `work` does, or with undefined after `ms` or as soon as the signal aborts. */
+export function wait<T>(ms: number, work?: Promise<T>, signal?: AbortSignal) {
+  return new Promise<T | undefined>((resolve, reject) => {
+    const stop = () => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", wake);
-      resolve();
+      signal?.removeEventListener("abort", stop);
+      resolve(undefined);
     };
-    const timer = setTimeout(wake, ms);
-    signal?.addEventListener("abort", wake);
-    if (signal?.aborted) wake();
-  });
-}
-
-/** Waits for a promise that never rejects, but no longer than `ms`. */
-export function waitAtMost(ms: number, promise: Promise<unknown>): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms);
-    void promise.then(() => {
-      clearTimeout(timer);
-      resolve();
-    });
+    const timer = setTimeout(stop, Math.max(0, Math.ceil(ms)));
+    if (work && ms >= LAST_RESORT_MS) unref(timer);
+    signal?.addEventListener("abort", stop);
+    if (signal?.aborted) stop();
+    void work?.then(resolve, reject).then(stop);
   });
 }

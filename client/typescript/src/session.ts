@@ -1,108 +1,113 @@
-// Numbers the calls of `authorize`, so that retries count once and failed calls leave the bill.
+// The call `authorize`. It is numbered, so that retries count once and failed calls leave the bill.
 
-import { UnavailableError } from "./errors.js";
+import { RejectedError, TollgateError, UnavailableError } from "./errors.js";
+import type { Hold } from "./holds.js";
 import type { Outbox } from "./outbox.js";
-import type { Transport } from "./transport.js";
-import type { AuthorizeRequest } from "./types.js";
-import { BATCH_MAX, joinHeaders, readVerdict, unavailable, type Verdict } from "./wire.js";
+import { isObject, type Json } from "./transport.js";
+import type { AuthorizeRequest, Decision, HeadersLike, Unavailable } from "./types.js";
+
+interface Verdict {
+  decision: Decision;
+  hold?: Hold | undefined;
+  delayMs?: number;
+}
 
 export class Session {
-  readonly #transport: Transport;
-  readonly #outbox: Outbox;
   /** The sequences in flight or yet to be abandoned. A set keeps them in ascending order. */
   readonly #open = new Set<number>();
-  readonly #toAbandon = new Set<number>();
   #id: string | undefined;
   #sequence = 0;
 
-  constructor(transport: Transport, outbox: Outbox) {
-    this.#transport = transport;
-    this.#outbox = outbox;
+  constructor(readonly outbox: Outbox) {}
+
+  get size(): number {
+    return this.#open.size;
   }
 
-  async authorize(request: AuthorizeRequest, isScoped: boolean): Promise<Verdict> {
-    const startedAt = performance.now();
-    // Workers refuse to make random numbers while a module loads.
+  async authorize(request: AuthorizeRequest, canHold: boolean): Promise<Verdict> {
+    const { transport, onError } = this.outbox;
+    const deadline = performance.now() + transport.timeoutMs;
     const session = (this.#id ??= crypto.randomUUID());
     const sequence = ++this.#sequence;
-    const attempt = { session, sequence, oldest: sequence, is_retry: false };
-    const body = writeRequest(request, isScoped, attempt);
-    const seen: { inDoubt: boolean; verdict?: Verdict } = { inDoubt: false };
+    const [oldest = sequence] = this.#open;
+    const attempt = { session, sequence, oldest, is_retry: false };
+    const { signal, claims, headers = {}, values, ...line } = request;
+    // Copies, because all attempts must be identical.
+    const body = Object.assign(line, {
+      headers: joinHeaders(headers),
+      values: values && { ...values },
+      can_hold: canHold,
+      can_wait: canHold,
+      include_claims: claims,
+      attempt,
+    });
+    const seen: { inDoubt?: boolean; verdict?: Verdict } = {};
+    const onDoubt = () => (seen.inDoubt = attempt.is_retry = true);
+    const read = (json: Json, { status }: Response) => {
+      const verdict = status === 200 ? readVerdict(json) : undefined;
+      if (!verdict) return undefined;
+      seen.verdict = verdict;
+      seen.inDoubt ||= json.in_doubt === true;
+      attempt.is_retry = true;
+      return json.retryable && "cause" in verdict.decision ? verdict.decision.cause : verdict;
+    };
     this.#open.add(sequence);
     try {
-      if (isScoped) await this.#outbox.settled();
-      const result = await this.#transport.call<Verdict>({
-        path: "/v1/authorize",
-        signal: request.signal,
-        startedAt,
-        body: () => {
-          attempt.oldest = this.#open.values().next().value ?? sequence;
-          return JSON.stringify(body);
-        },
-        read: (reply) => {
-          const verdict = readVerdict(reply);
-          if (!verdict) return undefined;
-          seen.verdict = verdict;
-          seen.inDoubt ||= reply.json.in_doubt === true;
-          attempt.is_retry = true;
-          const { decision } = verdict;
-          return decision.outcome === "unavailable" && reply.json.retryable
-            ? decision.cause
-            : verdict;
-        },
-        onDoubt: () => {
-          seen.inDoubt = true;
-          attempt.is_retry = true;
-        },
-      });
-      if (!(result instanceof UnavailableError)) return result;
+      if (canHold) await this.outbox.settled();
+      const call = { read, onDoubt, deadline, signal };
+      let result = await transport.call<Verdict>("/v1/authorize", body, call);
+      if (result instanceof RejectedError) throw result;
       // A node's own reason says more than the timeout of the last attempt.
-      return seen.verdict ?? { decision: unavailable(result) };
+      if (result instanceof TollgateError)
+        result = seen.verdict ?? { decision: unavailable(result) };
+      if ("cause" in result.decision) onError(result.decision.cause);
+      return result;
     } finally {
-      if (seen.inDoubt && !seen.verdict?.decision.allowed) this.#abandon(sequence);
-      else this.#open.delete(sequence);
+      const onEnd = () => this.#open.delete(sequence);
+      if (seen.inDoubt && !seen.verdict?.decision.allowed) {
+        const body = { session, sequences: [sequence] };
+        this.outbox.enqueue({ path: "/v1/authorize/abandon", body, onEnd });
+      } else onEnd();
     }
-  }
-
-  #abandon(sequence: number): void {
-    this.#toAbandon.add(sequence);
-    this.#outbox.enqueue({
-      send: async () => {
-        // Another job's batch may have had this sequence.
-        if (!this.#toAbandon.has(sequence)) return;
-        const batch = new Set([sequence]);
-        for (const other of this.#toAbandon) if (batch.add(other).size === BATCH_MAX) break;
-        await this.#transport.post("/v1/authorize/abandon", {
-          session: this.#id,
-          sequences: [...batch],
-        });
-        for (const abandoned of batch) this.#forget(abandoned);
-      },
-      onEnd: () => this.#forget(sequence),
-    });
-  }
-
-  #forget(sequence: number): void {
-    this.#toAbandon.delete(sequence);
-    this.#open.delete(sequence);
   }
 }
 
-function writeRequest(request: AuthorizeRequest, isScoped: boolean, attempt: object) {
-  return {
-    route: request.route,
-    method: request.method,
-    scheme: request.scheme,
-    host: request.host,
-    path: request.path,
-    ip: request.ip,
-    certificate: request.certificate,
-    headers: request.headers && joinHeaders(request.headers),
-    // A copy, because all attempts must be identical.
-    values: request.values && { ...request.values },
-    can_hold: isScoped || undefined,
-    can_wait: isScoped || undefined,
-    include_claims: request.claims,
-    attempt,
-  };
+/** Only a well-formed `allowed` allows. */
+function readVerdict(json: Json): Verdict | undefined {
+  const { verdict: outcome, hold, delay_seconds = 0, ...fields } = json;
+  const { identity, reason, response } = fields;
+  if (!isObject(response) || !isObject(response.headers) || !response.status) return undefined;
+  const allowed = outcome === "allowed";
+  const decision = Object.assign(fields, { outcome, allowed }) as Json & Decision;
+  if (decision.outcome === "unavailable") {
+    const code = typeof reason === "string" ? reason : "unavailable";
+    decision.cause = new UnavailableError(code, "Tollgate cannot decide; check `tollgate status`");
+  } else if (allowed ? !isObject(identity) : outcome !== "denied") return undefined;
+  if (hold && !(isObject(hold) && hold.id && hold.ticket)) return undefined;
+  return { decision, hold: hold as Hold, delayMs: Number(delay_seconds) * 1000 };
+}
+
+export function unavailable({ code, message }: TollgateError): Unavailable {
+  const response = errorResponse(503, "unavailable", "authorization is unavailable");
+  const cause = new UnavailableError(code, message);
+  return { outcome: "unavailable", allowed: false, cause, statuses: [], response };
+}
+
+export function errorResponse(status: number, error: string, message: string) {
+  const headers = { "content-type": "application/json", "cache-control": "no-store" };
+  return { status, headers, body: JSON.stringify({ error, message }) };
+}
+
+/** Joins repeated lines, so that Tollgate sees a second credential. */
+export function joinHeaders(headers: HeadersLike): Record<string, string> {
+  // A client may send a header named `constructor` or `__proto__`.
+  const joined = Object.create(null) as Record<string, string>;
+  for (const [key, lines] of Symbol.iterator in headers ? headers : Object.entries(headers)) {
+    if (lines == null) continue;
+    const name = key.toLowerCase();
+    const separator = name === "cookie" ? "; " : ", ";
+    const value = typeof lines === "object" ? lines.join(separator) : String(lines);
+    joined[name] = joined[name]?.concat(separator, value) ?? value;
+  }
+  return joined;
 }

@@ -1,11 +1,11 @@
-// The requests and results of the decision calls.
+// The requests and results of the decision calls. Tollgate's own data keeps the names of its JSON.
 
 import type { TollgateError, UnavailableError } from "./errors.js";
 
 /** Like `Partial`, but also accepts `undefined` under `exactOptionalPropertyTypes`. */
 export type Optional<T> = { [Key in keyof T]?: T[Key] | undefined };
 
-export type ConnectionOptions = Optional<{
+export type TollgateOptions = Optional<{
   /** The URLs of nodes, as a list or separated by commas. */
   endpoints: string | readonly string[];
   /** The service's own token, from `tollgate admin token create`. */
@@ -14,17 +14,14 @@ export type ConnectionOptions = Optional<{
   timeoutMs: number;
   /** Replaces the global `fetch`, for a private CA, a client certificate or a test. */
   fetch: (url: string, init: RequestInit) => Promise<Response>;
-}>;
-
-export interface TollgateOptions extends ConnectionOptions {
   /** Receives outages and failures of background work. Default: a throttled `console.warn`. */
-  onError?: ((error: TollgateError) => unknown) | undefined;
-}
+  onError: (error: TollgateError) => unknown;
+}>;
 
 /** A `Headers`, other pairs of name and value, or an object such as Node's `headersDistinct`. */
 export type HeadersLike =
   | Iterable<readonly [string, string]>
-  | Readonly<Record<string, string | readonly string[] | undefined>>;
+  | Readonly<Record<string, string | number | readonly string[] | undefined>>;
 
 export type AuthorizeRequest = Optional<{
   /** The route's ID in tollgate.yaml. Without it, `method`, `host` and `path` select the route. */
@@ -51,42 +48,33 @@ export type AuthorizeRequest = Optional<{
 /** The verified sender of a request. */
 export interface Identity {
   provider: string;
-  user: string | undefined;
-  email: string | undefined;
-  client: string | undefined;
+  user?: string;
+  email?: string;
+  client?: string;
   /** The ID of the API key, which is no secret. */
-  keyId: string | undefined;
-  tier: string | undefined;
+  key_id?: string;
+  tier?: string;
   roles: string[];
   scopes: string[];
   /** Whether the request has no credential, on a route that allows that. */
   anonymous: boolean;
-  claims: Record<string, unknown> | undefined;
+  claims?: Record<string, unknown>;
 }
 
 export interface LimitStatus {
-  allowed: boolean;
-  /** `name`, `limit` and `windowSeconds` are undefined if the quota is unlimited. */
-  name: string | undefined;
-  limit: number | undefined;
-  windowSeconds: number | undefined;
+  verdict: "allowed" | "denied";
+  /** Absent if the quota is unlimited. */
+  limit?: { name: string; limit: number; window_seconds?: number };
   remaining: number;
-  resetAfterSeconds: number | undefined;
-}
-
-/** A response for your client. `new Response(response.body, response)` converts it. */
-export interface HttpResponse {
-  status: number;
-  headers: Record<string, string>;
-  body: string;
+  reset_after_seconds?: number;
 }
 
 /** Tokens, or other units. Fractions are rounded up. */
 export type Usage = Optional<{
   input: number;
   output: number;
-  cacheRead: number;
-  cacheWrite: number;
+  cache_read: number;
+  cache_write: number;
   reasoning: number;
   model: string;
 }>;
@@ -99,33 +87,24 @@ export type Report = Optional<{
   status: number;
 }>;
 
-interface DecisionFields {
-  route: string | undefined;
+interface Result<Outcome, IsAllowed> {
+  outcome: Outcome;
+  allowed: IsAllowed;
+  route?: string;
   /** The decision's ID in Tollgate's log. */
-  decisionId: string | undefined;
-  limits: LimitStatus[];
+  decision_id?: string;
+  /** The limits that counted the request. Empty in an outage. */
+  statuses: LimitStatus[];
   /** The response to send. If the request is allowed, add only its headers to your own. */
-  response: HttpResponse;
+  response: { status: number; headers: Record<string, string>; body: string };
 }
 
-export interface Allowed extends DecisionFields {
-  outcome: "allowed";
-  allowed: true;
-  identity: Identity;
-}
-
-export interface Denied extends DecisionFields {
-  outcome: "denied";
-  allowed: false;
-  /** A code such as `expired_key`. For your logs, not for your client. */
-  reason: string | undefined;
-}
-
-export interface Unavailable extends DecisionFields {
-  outcome: "unavailable";
-  allowed: false;
-  cause: UnavailableError;
-}
+export type Allowed = Result<"allowed", true> & { identity: Identity };
+/** `reason` is a code such as `expired_key`. It is for your logs, not for your client. */
+export type Denied = Result<"denied", false> & { reason?: string };
+export type Unavailable = Result<"unavailable", false> & { cause: UnavailableError };
+/** An outage that `failOpen` lets pass. */
+export type FailedOpen = Result<"unavailable", true> & { cause: UnavailableError };
 
 /** Test `allowed`: like every object, a decision itself is always truthy. */
 export type Decision = Allowed | Denied | Unavailable;
@@ -134,26 +113,17 @@ export type Decision = Allowed | Denied | Unavailable;
 export interface Admission extends Allowed {
   /** Records what the request cost. A later value replaces an earlier one of the same name. */
   report: (report: Report) => void;
-}
-
-export type RequestEnd = "complete" | "failed" | "cancelled" | "not_started";
-
-/** What a settlement reads of your response. */
-export interface ResponseSummary {
-  status: number;
-  /** Whether some of the body was sent. A failure before that costs no estimate. */
-  hasOutput?: boolean;
-  header?: (name: string) => string | null | undefined;
-  trailer?: (name: string) => string | null | undefined;
-}
-
-/** An admission that you must end yourself. */
-export interface OpenAdmission extends Admission {
   /** Whether the request holds slots or estimates. If not, `settle` does nothing. */
   held: boolean;
-  /** Frees the slots and charges the costs. The first call counts, and none rejects. */
-  settle: (end: RequestEnd, response?: ResponseSummary) => Promise<void>;
+  /**
+   * Frees the slots and charges the costs; scopes and middleware do it for you. The first call
+   * counts, and none rejects. A failure costs its estimate only if the response `hasOutput`.
+   */
+  settle: (end: End, response?: Omit<Report, "usage"> & { hasOutput?: boolean }) => Promise<void>;
 }
+
+/** How a request ended. */
+export type End = "complete" | "failed" | "cancelled" | "not_started";
 
 /** A named limit of tollgate.yaml. */
 export interface Limit {
@@ -176,22 +146,7 @@ export type CheckOptions = Optional<{
 }>;
 
 /** Test `allowed`: like every object, a result itself is always truthy. */
-export type CheckResult = {
-  /** One status for each limit, in order. Empty in an outage. */
-  limits: LimitStatus[];
-  /** The rate-limit headers for your own response. */
-  headers: Record<string, string>;
-} & (
-  | { outcome: "allowed"; allowed: true }
-  | {
-      outcome: "denied";
-      allowed: false;
-      retryAfterSeconds: number | undefined;
-      response: HttpResponse;
-    }
-  | { outcome: "unavailable"; allowed: false; cause: UnavailableError; response: HttpResponse }
-  | { outcome: "unavailable"; allowed: true; cause: UnavailableError }
-);
+export type CheckResult = Result<"allowed", true> | FailedOpen | Denied | Unavailable;
 
 /** Reserved hits while their work runs. */
 export type Reservation = Extract<CheckResult, { allowed: true }> & {
@@ -200,6 +155,4 @@ export type Reservation = Extract<CheckResult, { allowed: true }> & {
 };
 
 /** A result that has the work's return value if the work was allowed to run. */
-export type WithValue<Result, Value> = Result extends { allowed: true }
-  ? Result & { value: Value }
-  : Result;
+export type WithValue<R, Value> = R extends { allowed: true } ? R & { value: Awaited<Value> } : R;

@@ -44,7 +44,7 @@ test("a frozen node is left behind", async (t) => {
   const frozen = await node(t, { authorize: FROZEN });
   const live = await node(t, { authorize: ALLOWED });
   const { tollgate } = client(t, { endpoints: [frozen.url, live.url], timeoutMs: 4000 });
-  assert.equal((await tollgate.authorize(API)).identity.keyId, "k1");
+  assert.equal((await tollgate.authorize(API)).identity.key_id, "k1");
   await tollgate.authorize(API);
   await tollgate.flush();
   const { session } = (await frozen.first("authorize")).attempt;
@@ -117,7 +117,7 @@ test("leaving a queue never starts work", async (t) => {
 
 test("invalid usage still settles once", async (t) => {
   const { tollgate, calls, errors } = await setup(t, { authorize: HELD });
-  const usage = { input: 1.5, output: -1, cacheRead: 1 };
+  const usage = { input: 1.5, output: -1, cache_read: 1 };
   await assert.rejects(
     tollgate.authorize(API, ({ report }) => fail(report({ usage }))),
     RangeError,
@@ -173,4 +173,12 @@ test("invalid options fail at construction", () => {
       (error) => error instanceof TypeError && !error.message.includes("secret"),
     );
   }
+});
+
+test("closing settles running requests", async (t) => {
+  const { tollgate, first } = await setup(t, { authorize: HELD });
+  (await tollgate.admit(API)).report({ usage: { input: 3, model: "m".repeat(1 << 20) } });
+  await tollgate.close(20);
+  const { end, usage } = await first("settle");
+  assert.deepEqual([end, usage.input], ["cancelled", 3]);
 });

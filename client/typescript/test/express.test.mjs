@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
+import { pipeline, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 import express5 from "express";
@@ -25,6 +26,8 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
         .use(...handlers),
     );
 
+  const route = (...handlers) => express.Router().get("/", ...handlers);
+
   describe(name, () => {
     test("the request is described as sent", async (t) => {
       const { tollgate, first, errors } = await setup(t, { authorize: ALLOWED });
@@ -32,7 +35,7 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
         res.send(req.tollgate.identity.client),
       );
       const lines = [
-        "GET /v1/a%2Fb?q=%20 HTTP/1.0",
+        "GET http://shop:81/v1/a%2Fb?q=%20 HTTP/1.0",
         "Host: shop:81",
         "Authorization: a",
         "authorization: b",
@@ -98,7 +101,7 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
       const { tollgate, calls } = await setup(t, { authorize: HELD });
       for (const handlers of [
         [protect(tollgate, "api"), fail],
-        protect(tollgate, "api", async () => fail()),
+        route(protect(tollgate, "api"), async () => fail()),
       ]) {
         const { url } = await serve(t, handlers);
         assert.equal((await fetch(url)).headers.get("x-ratelimit-remaining"), "9");
@@ -132,38 +135,81 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
       };
       for (const handlers of [
         [protect(tollgate, "api"), (req, res) => work(req, res).then(() => res.end())],
-        protect(tollgate, "api", work),
+        route(protect(tollgate, "api"), work),
+        [protect(tollgate, "api"), route(work)],
+        route(
+          protect(tollgate, "api"),
+          async (req, res) => void work(req, res).then(() => res.end()),
+        ),
+        route(protect(tollgate, "api"), (req, res) => work(req, res, res.write("line"))),
+        route(protect(tollgate, "api"), (req, res) => work(req, res).then(fail)),
       ]) {
         socket = send((await serve(t, handlers)).server, GET);
-        const { end, usage } = await until(() => calls("settle").pop());
+        const { end, usage, status } = await until(() => calls("settle").pop());
         assert.deepEqual([end, usage], ["cancelled", { input: 3 }]);
+        assert.notEqual(status, 500);
       }
     });
 
-    test("leaving frees pipelined streams too", async (t) => {
-      const { tollgate, calls } = await setup(t, { authorize: HELD });
-      const stream = t.mock.fn((_, res) => res.write("line"));
-      const socket = send((await serve(t, protect(tollgate, "api"), stream)).server, GET + GET);
-      await until(() => stream.mock.callCount() === 2);
+    test("a pipelined request waits for its turn", async (t) => {
+      const { tollgate, calls, first } = await setup(t, { authorize: HELD });
+      const responses = [];
+      const stream = (_, res) => {
+        responses.push(res);
+        return once(res, "close");
+      };
+      const { server } = await serve(t, route(protect(tollgate, "api"), stream));
+      const socket = send(server, GET.repeat(3));
+      (await until(() => responses[0])).end();
+      await first("settle");
+      await until(() => responses[1]);
       socket.destroy();
-      await until(() => calls("settle").filter(({ end }) => end === "cancelled").length === 2);
+      assert.ok(await tollgate.flush());
+      assert.deepEqual([calls("authorize").length, calls("settle").length], [2, 2]);
+    });
+
+    test("a broken source settles as failed", async (t) => {
+      const { tollgate, first } = await setup(t, { authorize: HELD });
+      const { url } = await serve(t, protect(tollgate, "api"), (_, res) =>
+        pipeline(new Readable({ read: fail }), res, () => {}),
+      );
+      await assert.rejects(fetch(url));
+      assert.deepEqual(await first("settle"), { ticket: "secret-ticket", end: "failed" });
+    });
+
+    test("nested routes count once and share usage", async (t) => {
+      const authorize = (count) => ({ ...HELD, hold: { ...HELD.hold, id: `h${count}` } });
+      const { tollgate, calls } = await setup(t, { authorize });
+      const nested = [{}, {}, "api", "other"].map((id) => protect(tollgate, id));
+      const { url } = await serve(t, nested, (req, res) =>
+        res.end(req.tollgate.report({ usage: { input: 3 } })),
+      );
+      await fetch(url);
+      await tollgate.flush();
+      assert.deepEqual(
+        calls("settle").map(({ usage }) => usage.input),
+        [3, 3],
+      );
     });
   });
 }
 
 test("WebSocket handshakes are protected", async (t) => {
-  const { tollgate, first } = await setup(t, {
+  let status;
+  const { tollgate, calls } = await setup(t, {
     authorize: (count) => (count === 1 ? DENIED : HELD),
   });
   const { server } = await listen(t);
   server.on(
     "upgrade",
     protectUpgrade(tollgate, "api", (req, socket) =>
-      socket.resume().end(req.tollgate.identity.client),
+      socket.resume().end(`HTTP/1.1 ${status} ${req.tollgate.identity.client}`),
     ),
   );
   const upgrade = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
   assert.match(await text(send(server, upgrade)), /^HTTP\/1.1 429.*später$/s);
-  assert.equal(await text(send(server, upgrade)), "acme");
-  assert.equal((await first("settle")).status, 101);
+  for (status of [101, 400]) {
+    assert.match(await text(send(server, upgrade)), /acme$/);
+    assert.equal((await until(() => calls("settle").pop())).status, status);
+  }
 });

@@ -9,7 +9,7 @@ test("a denial never reaches the handler", async (t) => {
   const { tollgate, first } = await setup(t, { authorize: DENIED });
   const response = await protect(
     tollgate,
-    "api",
+    { route: "api", ip: (_, info) => info.remoteAddr.hostname },
     fail,
   )(request(), { remoteAddr: { hostname: "fe80::1%eth0" } });
   assert.deepEqual([response.status, await response.text()], [429, "später"]);
@@ -37,7 +37,7 @@ test("a body settles before its end", async (t) => {
   assert.deepEqual(calls("settle")[0].values, { "header:x-cost": "4" });
 });
 
-test("waitUntil covers every kind of end", async (t) => {
+test("flush covers every kind of end", async (t) => {
   const { tollgate, calls } = await setup(t, { authorize: HELD });
   const controller = new AbortController();
   const stream = (source) => () => new Response(new ReadableStream(source));
@@ -49,11 +49,9 @@ test("waitUntil covers every kind of end", async (t) => {
     { end: "failed", handler: stream({ pull: fail }), use: (response) => response.text() },
     { end: "failed", handler: fail },
   ]) {
-    let background;
-    const context = { waitUntil: (promise) => (background = promise) };
-    const served = protect(tollgate, "api", handler)(request(init), {}, context).then(use);
+    const served = protect(tollgate, "api", handler)(request(init)).then(use);
     await (end === "failed" ? assert.rejects(served, RangeError) : served);
-    await background;
+    await tollgate.flush();
     if (end === "failed") assert.equal(calls("settle")[0].status, undefined);
     assert.deepEqual(
       calls("settle")
@@ -62,4 +60,70 @@ test("waitUntil covers every kind of end", async (t) => {
       [end],
     );
   }
+});
+
+test("an address loses its port", async (t) => {
+  const { tollgate, calls } = await setup(t, { authorize: DENIED });
+  for (const ip of ["192.0.2.1:5001", "[2001:db8::1]:80"])
+    await protect(tollgate, { ip: () => ip }, fail)(request());
+  assert.deepEqual(
+    calls("authorize").map(({ ip }) => ip),
+    ["192.0.2.1", "2001:db8::1"],
+  );
+});
+
+test("a thrown HTTP error keeps its status", async (t) => {
+  const { tollgate, first } = await setup(t, { authorize: HELD });
+  const error = Object.assign(new Error("wrong password"), { status: 401 });
+  await assert.rejects(protect(tollgate, "api", () => Promise.reject(error))(request()), error);
+  assert.equal((await first("settle")).status, 401);
+});
+
+test("a repeated route counts once for each call", async (t) => {
+  const { tollgate, calls, errors } = await setup(t, { authorize: HELD });
+  const twice = (inner) =>
+    protect(
+      tollgate,
+      "api",
+      protect(tollgate, inner, () => new Response()),
+    );
+  const same = request();
+  assert.equal((await twice("api")(same)).status, 200);
+  await (await twice({ route: "api", values: () => ({ "context:a": "1" }) })(same)).text();
+  assert.deepEqual([calls("authorize").length, errors], [2, ["route_repeated"]]);
+});
+
+test("an unread body is cut off", async (t) => {
+  const ends = [];
+  const fetch = async (url, { body }) => {
+    if (url.endsWith("settle")) ends.push(JSON.parse(body).end);
+    return Response.json(HELD);
+  };
+  const { tollgate } = await setup(t, {}, { fetch });
+  const handler = protect(tollgate, "api", () => new Response("line"));
+  const dropped = async (reads) => {
+    t.mock.timers.enable({ apis: ["setTimeout"] });
+    const reader = (await handler(request())).body.getReader();
+    if (reads) await reader.read();
+    t.mock.timers.tick(60_000);
+    await assert.rejects(reader.read(), /unread/);
+    await new Promise(setImmediate);
+    t.mock.timers.reset();
+    await tollgate.flush();
+  };
+  await dropped(0);
+  await dropped(1);
+  assert.deepEqual(ends, ["failed", "cancelled"]);
+});
+
+test("a stream reports after its handler returns", async (t) => {
+  const { tollgate, first } = await setup(t, { authorize: HELD });
+  const handler = protect(
+    tollgate,
+    "api",
+    (_, { report }) =>
+      new Response(new ReadableStream({ cancel: () => report({ usage: { input: 3 } }) })),
+  );
+  await (await handler(request())).body.cancel();
+  assert.deepEqual((await first("settle")).usage, { input: 3 });
 });

@@ -10,7 +10,7 @@ test("retries share one idempotency key", async (t) => {
   const { tollgate, calls } = await setup(t, {
     check: (count) => (count === 1 ? [429, {}] : CHECKED),
   });
-  assert.equal((await tollgate.check(DAILY)).limits[0].remaining, 2 ** 40);
+  assert.equal((await tollgate.check(DAILY)).statuses[0].remaining, 2 ** 40);
   await tollgate.check([DAILY, DAILY]);
   const [first, retry, other] = calls("check");
   assert.deepEqual(first, retry);
@@ -30,8 +30,8 @@ test("denials and mistakes never fail open", async (t) => {
     reserve: [429, { decision: { ...CHECKED, verdict: "denied" } }, { "retry-after": "3" }],
     check: [404, { error: "unknown_limit", message: "" }],
   });
-  const { outcome, headers } = await tollgate.reserve(DAILY, { failOpen: true }, fail);
-  assert.deepEqual([outcome, headers], ["denied", { "retry-after": "3" }]);
+  const { outcome, response } = await tollgate.reserve(DAILY, { failOpen: true }, fail);
+  assert.deepEqual([outcome, response.headers["retry-after"]], ["denied", "3"]);
   await assert.rejects(tollgate.check(DAILY, { failOpen: true }), { code: "unknown_limit" });
   await assert.rejects(tollgate.check(DAILY, { hits: NaN }), TypeError);
 });
@@ -61,4 +61,21 @@ test("a running reservation is extended", async (t) => {
     return first("extend");
   });
   assert.deepEqual(value, { reservation: "r1" });
+});
+
+test("a body over 1 MiB is refused locally", async (t) => {
+  const fetch = t.mock.fn(fail);
+  const { tollgate } = await setup(t, {}, { fetch });
+  const values = { user: "€".repeat(350_000) };
+  const refusal = { name: "RejectedError", code: "too_large" };
+  await assert.rejects(tollgate.check({ ...DAILY, values }, { failOpen: true }), refusal);
+  await assert.rejects(tollgate.reserve({ ...DAILY, values }, { failOpen: true }, fail), refusal);
+  await assert.rejects(tollgate.authorize({ values }), refusal);
+  assert.equal(fetch.mock.callCount(), 0);
+});
+
+test("half a surrogate pair is replaced", async (t) => {
+  const { tollgate, first } = await setup(t, { check: CHECKED });
+  await tollgate.check({ ...DAILY, values: { user: "\ud800 \\ud800 \u{10000}" } });
+  assert.equal((await first("check")).subject.limit.values.user, "\ufffd \\ud800 \u{10000}");
 });

@@ -7,6 +7,7 @@ import { Tollgate } from "tollgate-client";
 
 export const ALLOWED = {
   verdict: "allowed",
+  route: "api",
   identity: { provider: "keys", client: "acme", key_id: "k1", roles: [], scopes: [] },
   statuses: [],
   response: { status: 200, headers: { "x-ratelimit-remaining": "9" }, body: "" },

@@ -18,7 +18,7 @@ const tollgate = new Tollgate({ timeoutMs: Number(TIMEOUT_MS) || undefined, onEr
 const calls = {
   async check({ limits, hits, fail_open: failOpen }) {
     const result = await tollgate.check(limits, { hits, failOpen });
-    const remaining = result.limits.map((limit) => limit.remaining);
+    const remaining = result.statuses.map((status) => status.remaining);
     return { outcome: result.outcome, proceed: result.allowed, remaining };
   },
 
@@ -53,7 +53,7 @@ function ok({ identity, report }, { usage, status = 200, cost }) {
   return {
     status: Number(status),
     headers: cost ? { "x-cost": cost } : {},
-    json: { client: identity.client, tier: identity.tier, key_id: identity.keyId },
+    json: { client: identity.client, tier: identity.tier, key_id: identity.key_id },
   };
 }
 
@@ -103,10 +103,10 @@ function serveFetch(handler) {
   };
 }
 
-const errorResponse = () => new Response(null, { status: 500 });
+const ip = (_, info) => info.remoteAddr.hostname;
 const handlers = {
   express: (route) => [protect(tollgate, route), expressAction],
-  fetch: (route) => serveFetch(protectFetch(tollgate, { route, errorResponse }, fetchAction)),
+  fetch: (route) => serveFetch(protectFetch(tollgate, { route, ip }, fetchAction)),
 }[process.argv[2]];
 if (!handlers) throw new Error(`unknown variant ${process.argv[2]}; give express or fetch`);
 
