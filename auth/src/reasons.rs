@@ -120,6 +120,9 @@ declare_errors! {
         POLICY = 403 "policy",
         /// The API key is revoked. Issue another with `tollgate keys create`.
         REVOKED_KEY = 403 "revoked_key",
+        /// `Authorize` was asked about a route that the edge answers itself, as with `redirect` or
+        /// `direct_response`.
+        EDGE_ROUTE = 403 "edge_route",
         /// The route has `auth: deny`.
         ROUTE = 403 "route",
         /// The credential lacks one of the route's `scopes`.

@@ -45,6 +45,11 @@ impl<'a> AuthRequest<'a> {
         self.normalized.is_some() || self.context_value(EDGE_KEY).is_some()
     }
 
+    /// Whether a caller of `Authorize` describes the request as it is here.
+    pub(crate) fn is_from_code(&self) -> bool {
+        self.normalized.is_none() && self.context_value(FROM_CODE_KEY).is_some()
+    }
+
     /// The text after `?`, or empty.
     pub fn query(&self) -> &'a str {
         self.target.split_once('?').map_or("", |(_, query)| query)

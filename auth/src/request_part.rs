@@ -1,6 +1,6 @@
 //! Finds the rules that need a part of the request, for callers that may leave it out.
 
-use crate::{LimitAttribute, Location, Policy, RouteLimit, Rule};
+use crate::{LimitAttribute, Location, Policy, RouteAccess, RouteLimit, Rule};
 
 /// A part that every real request has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,14 @@ impl RequestPart {
 impl Rule {
     /// Whether this part can change the route's verdict or its charges.
     pub fn reads(&self, part: RequestPart) -> bool {
-        part == RequestPart::Address && !self.allow_from.is_empty()
+        // Anonymous callers count by their address.
+        let counts_callers = |limit: &RouteLimit| {
+            let is_caller = |by: &_| matches!(by, LimitAttribute::Client | LimitAttribute::User);
+            !limit.is_shadow && limit.by.iter().any(|(_, by)| is_caller(by))
+        };
+        let needs_address = !self.allow_from.is_empty()
+            || self.access == RouteAccess::Public && self.limits.iter().any(counts_callers);
+        part == RequestPart::Address && needs_address
             || self.allow.iter().any(|policy| part.is_read_by(policy))
             || self.limits.iter().any(|limit| limit.reads(part))
     }

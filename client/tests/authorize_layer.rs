@@ -89,6 +89,21 @@ async fn stream_holds_its_slot_until_dropped() {
 }
 
 #[tokio::test]
+async fn nested_layers_charge_each_route_once() {
+    let fake = fake();
+    let report = async |it: Extension<Admission>| it.report_usage(Usage::new(3, 4));
+    let layer = |route| AuthorizeLayer::new(fake.clone(), route);
+    let app =
+        Router::new().fallback(report).layer(layer("api")).layer(layer("api")).layer(layer("chat"));
+    assert_eq!(app.oneshot(request("/", "good")).await.unwrap().status(), 200);
+    let usage = |call| if let RecordedCall::Settle(it) = call { it.usage } else { None };
+    assert_eq!(
+        Vec::from_iter(fake.calls().into_iter().filter_map(usage)),
+        vec![Usage::new(3, 4); 2]
+    );
+}
+
+#[tokio::test]
 async fn unpolled_ends_count_as_complete() {
     let fake = fake();
     let mut sized = call(&fake, get(async || ([("content-length", "4")], endless()))).await;

@@ -10,6 +10,8 @@ use crate::{LimitAttribute, Policy, RouteLimit};
 pub struct EdgeGuards {
     /// The route answers with an error status, in place of an upstream.
     pub rejects: bool,
+    /// The route answers with any response of its own, or with a redirect.
+    pub responds: bool,
     /// A hash of each setting that forces or hides a value. The value may be a secret.
     pub edits: Vec<u64>,
 }

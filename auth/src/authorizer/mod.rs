@@ -166,6 +166,10 @@ impl Authorizer {
         if !rule.allows_source(request.source) {
             return Err(Denial::new(reasons::CLIENT_IP));
         }
+        // The caller would run its handler, which no request on this route may reach.
+        if rule.edge_guards.responds && request.is_from_code() {
+            return Err(Denial::new(reasons::EDGE_ROUTE));
+        }
         let (identity, stripped) = match (assumed, &rule.access) {
             (Some(assumed), RouteAccess::Required { .. }) => (Arc::clone(assumed), Vec::new()),
             _ => self.authenticate(rule, newer, request, now).await?,

@@ -13,7 +13,7 @@ use tollgate_core::route::{Match, PathPattern};
 use super::canonical::{canonical, label};
 use super::input::LimitInput;
 use crate::policy::EvaluationError;
-use crate::{AuthRequest, Expression, FROM_CODE_KEY, HeaderSource, cookies};
+use crate::{AuthRequest, Expression, HeaderSource, cookies};
 
 /// Followed by a JSON pointer, the context key under which the edge passes a member of the body:
 /// see [`body_context_value`].
@@ -123,8 +123,7 @@ impl ValueSource {
             Location::Capture { name, patterns } => {
                 let path = input.path().ok_or(ValueFault::Invalid)?;
                 let pattern = patterns.iter().find(|pattern| pattern.matches(path.matched()));
-                let is_from_code = || request.context_value(FROM_CODE_KEY).is_some();
-                if pattern.is_none() && (request.normalized.is_some() || is_from_code()) {
+                if pattern.is_none() && (request.normalized.is_some() || request.is_from_code()) {
                     // The path only resembles the route's.
                     return Err(ValueFault::Invalid);
                 }

@@ -1,7 +1,7 @@
 //! A handler's view of an allowed request, and its reports of the request's cost.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::Identity;
 use crate::Status;
@@ -15,6 +15,8 @@ pub struct Admission(Arc<Shared>);
 struct Shared {
     details: Details,
     report: Mutex<Report>,
+    /// The same request on the route of an outer layer, which gets the reports too.
+    outer: OnceLock<Admission>,
 }
 
 #[derive(Debug, Default)]
@@ -34,7 +36,7 @@ pub(super) struct Report {
 
 impl Admission {
     pub(super) fn new(details: Details) -> Self {
-        Self(Arc::new(Shared { details, report: Mutex::default() }))
+        Self(Arc::new(Shared { details, report: Mutex::default(), outer: OnceLock::new() }))
     }
 
     /// The verified sender.
@@ -64,13 +66,26 @@ impl Admission {
 
     /// Sets the request's whole usage so far. The last report before the request ends is charged.
     pub fn report_usage(&self, usage: Usage) {
+        self.0.outer.get().inspect(|outer| outer.report_usage(usage.clone()));
         self.report().usage = Some(usage);
     }
 
     /// Sets a part of the response that a cost reads: `header:NAME`, `trailer:NAME` or
     /// `body:/POINTER`. The layer reports headers and trailers by itself.
     pub fn report_value(&self, name: impl Into<String>, value: impl Into<String>) {
-        self.report().values.insert(name.into(), value.into());
+        let (name, value) = (name.into(), value.into());
+        for admission in self.with_outer() {
+            admission.report().values.insert(name.clone(), value.clone());
+        }
+    }
+
+    pub(crate) fn set_outer(&self, outer: Self) {
+        self.0.outer.get_or_init(|| outer);
+    }
+
+    /// This admission, and those of the layers around it.
+    pub(crate) fn with_outer(&self) -> impl Iterator<Item = &Self> {
+        std::iter::successors(Some(self), |admission| admission.0.outer.get())
     }
 
     pub(super) fn report(&self) -> MutexGuard<'_, Report> {

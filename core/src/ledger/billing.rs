@@ -97,7 +97,9 @@ fn charge_of(part: &Part) -> ChargeOp {
 
 /// Returns the counters that got hits back.
 fn void(state: &mut impl LedgerState, bills: &mut Bills, id: BillId) -> Vec<Key> {
-    let found = BillKind::OPEN.into_iter().filter_map(|kind| bills.get(kind, id));
+    let is_redeemed = bills.get(BillKind::Redeemed, id).is_some();
+    let found =
+        BillKind::OPEN.into_iter().filter(|_| !is_redeemed).filter_map(|kind| bills.get(kind, id));
     let charges: Vec<_> = found.flat_map(|it| &*it.charges).map(|(op, at)| (op, *at)).collect();
     refund(state, &charges);
     let keys = charges.iter().map(|(op, _)| op.key).collect();
@@ -113,7 +115,8 @@ fn redeem(
     charges: &[ChargeOp],
     charged_at: Now,
 ) -> Result<Reply, CommandError> {
-    if bills.get(BillKind::Redeemed, id).is_some() {
+    // From feature level 20 on, a receipt can have its bill's ID.
+    if [BillKind::Redeemed, BillKind::Void].into_iter().any(|kind| bills.get(kind, id).is_some()) {
         return Ok(Reply::Done);
     }
     if !bills.remembers_receipts(charged_at.log, state.now().log) {

@@ -4,6 +4,7 @@
 //! Reading validates everything that the core takes for granted and says which field is wrong. A
 //! message that fails here costs its own call and nothing else.
 
+mod authorize_view;
 mod duration;
 mod error;
 mod lease;
@@ -11,6 +12,7 @@ mod read;
 mod view;
 mod write;
 
+pub use authorize_view::{AttemptView, AuthorizeView};
 pub use duration::{duration, to_duration};
 pub use error::{FieldError, FieldErrorKind, RequestError};
 pub use generated::*;

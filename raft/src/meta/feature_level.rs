@@ -27,7 +27,7 @@
 /// | 17 | bills that a proxy can void; receipts that last for days |
 /// | 18 | undoing the debt of a small sliding window |
 /// | 19 | exact times for that debt |
-pub const LEVEL_MAX: u32 = 19;
+pub const LEVEL_MAX: u32 = 20;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -97,3 +97,6 @@ pub const LEVEL_OF_UNDONE_DEBT: u32 = 18;
 
 /// The first level at which a small sliding window records debt at its own time.
 pub const LEVEL_OF_EXACT_DEBT: u32 = 19;
+
+/// The first level at which a receipt can have its bill's ID, so that only one of them refunds.
+pub const LEVEL_OF_ONE_REFUND: u32 = 20;

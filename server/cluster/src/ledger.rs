@@ -16,7 +16,7 @@ use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupSlot};
 use tollgate_raft::machine::StateView;
 use tollgate_raft::meta::{
-    LEVEL_MAX, LEVEL_OF_BILLS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES, META_GROUP,
+    LEVEL_MAX, LEVEL_OF_BILLS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES, LEVEL_OF_ONE_REFUND, META_GROUP,
 };
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection, Settings};
 use tollgate_raft::status::ClusterStatus;
@@ -249,6 +249,11 @@ impl ReplicatedStore for ReplicatedLedger {
 
     fn deduplicates(&self) -> bool {
         self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_DECISIONS)
+    }
+
+    fn refunds_once(&self) -> bool {
+        self.level.load(Ordering::Relaxed) >= LEVEL_OF_ONE_REFUND
+            || self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_ONE_REFUND)
     }
 
     fn keeps_bills(&self) -> bool {

@@ -8,7 +8,7 @@ use tollgate_telemetry::time_format::rfc3339;
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// There is none of that ID.
-    #[error("unknown API key `{0}`")]
+    #[error("unknown API key{}", describe_id(.0))]
     Unknown(String),
     /// The key was permanently revoked.
     #[error("API key `{0}` is permanently revoked; create a new key")]
@@ -56,5 +56,13 @@ impl KeyError {
     /// Whether the write may have succeeded anyway.
     pub fn may_be_written(&self) -> bool {
         matches!(self, Self::NotWritten(error) if error.is_in_doubt())
+    }
+}
+
+/// A caller may pass the key itself by mistake, so only a text as short as an ID is repeated.
+fn describe_id(text: &str) -> String {
+    match text.len() {
+        ..16 => format!(" `{text}`"),
+        _ => "; pass the key's ID, not the key".to_owned(),
     }
 }

@@ -146,6 +146,7 @@ def test_go(shell: Shell, tools: Path) -> None:
         shutil.copy(file, shell.folder)
     options = ["-generate", "types,client", "-package", "main", "-o", "api.go"]
     shell.run(installed / "oapi-codegen", *options, DOCUMENT, deny_warnings=True)
+    shell.run("go", "vet", "-trimpath", ".")
     # Without the folder's name, the build cache serves an unchanged document.
     shell.run("go", "run", "-trimpath", ".")
 

@@ -4,6 +4,7 @@ config:
     org: {by: ["claim:org"], rate: 100/365d}
     person: {by: [user], rate: 1/365d}
   tiers:
+    free: {}
     pro: {org: 200/365d}
   routes:
     org: {auth: users, limits: [org, person]}

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use tollgate_proto::v1::authorization_client::AuthorizationClient;
 use tollgate_proto::v1::{AuthorizeRequest, AuthorizeVerdict, Header};
 use tollgate_tests::agent::Agent;
+use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
@@ -25,6 +26,9 @@ routes:
   - {id: read, match: {path: /read}, auth: keys, allow: "request.method != 'DELETE'"}
   - {id: places, match: {path: /places}, auth: keys, limits: [places]}
   - {id: items, match: {path: "/items/{id}"}, auth: keys, limits: [items]}
+  - {id: both, match: {path: /both}, auth: keys, limits: [plan, slots]}
+  - {id: free, match: {path: /free}, auth: none, limits: [slots]}
+  - {id: shut, match: {path: /shut}, auth: none, direct_response: {status: 403}}
   - {id: pages, match: {path: /pages}, auth: keys, limits: [{name: plan, cost: "int(context['pages'])"}]}
   - {id: rows, match: {path: /rows}, auth: keys, limits: [{name: plan, usage: "body:/rows", reserve: 50}]}
 "#;
@@ -116,6 +120,22 @@ async fn every_call_needs_the_permission() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn closed_listener_grants_no_permission() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").decide("anonymous: false");
+    let node = node.sections(SECTIONS).start().await?;
+    let mut client = AuthorizationClient::new(node.channel().await?);
+    for (permission, error) in
+        [("authorize", None), ("refund", Some(tonic::Code::PermissionDenied))]
+    {
+        let mut call =
+            tonic::Request::new(AuthorizeRequest { route: "api".to_owned(), ..Default::default() });
+        call.metadata_mut().insert("authorization", token(&node, permission)?.parse()?);
+        ensure!(client.authorize(call).await.err().map(|it| it.code()) == error, "{permission}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn retry_is_bound_to_its_call() -> anyhow::Result<()> {
     let mut it = Fixture::start().await?;
     let mut other_path = attempt(1);
@@ -151,6 +171,43 @@ async fn abandoned_call_keeps_nothing() -> anyhow::Result<()> {
     ensure!(it.authorize("slots", attempt(6)).await?["verdict"] == "allowed");
     ensure!(it.authorize("api", attempt(7)).await?["statuses"][0]["remaining"] == 99);
     it.expect_bill(1)
+}
+
+#[tokio::test]
+async fn request_is_refunded_only_once() -> anyhow::Result<()> {
+    let it = Fixture::start().await?;
+    it.authorize("api", json!({})).await?;
+    for sequence in [1, 2] {
+        let mut refunds = vec![("/abandon", json!({"session": SESSION, "sequences": [sequence]}))];
+        for _ in 0..2 {
+            let hold = it.authorize("both", attempt(sequence)).await?["hold"].take();
+            refunds.push(("/settle", json!({"ticket": hold["ticket"], "end": "not_started"})));
+        }
+        it.expect_bill(2)?;
+        refunds.rotate_left(sequence as usize - 1);
+        for (verb, body) in refunds {
+            ensure!(it.post(verb, &body).await?["code"] == 200);
+            it.expect_bill(1)?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn low_feature_level_refuses_attempts() -> anyhow::Result<()> {
+    let options = ClusterOptions {
+        keys: "  data_dir: data\n  durability: os\n  max_feature_level: 16\n",
+        limits: crate::cluster::LIMITS,
+        sections: SECTIONS,
+        http_keys: ", permissions: [authorize]",
+        ..ClusterOptions::default()
+    };
+    let (cluster, mut call) = (Cluster::start_with_options(options).await?, attempt(1));
+    call["route"] = "api".into();
+    let address = cluster.nodes()[0].addresses().http;
+    let response = http::post(address, "/v1/authorize", &[], call.to_string()).await?;
+    ensure!(response.status == 503 && response.text().contains("feature_level"), "{response:?}");
+    Ok(())
 }
 
 #[tokio::test]
@@ -207,13 +264,19 @@ async fn values_cannot_set_the_identity() -> anyhow::Result<()> {
 #[tokio::test]
 async fn missing_parts_skip_no_rule() -> anyhow::Result<()> {
     let it = Fixture::start().await?;
-    for (route, field) in
-        [("read", "method"), ("places", "ip"), ("items", "path"), ("typo", "route"), ("", "method")]
-    {
+    for (route, field) in [
+        ("read", "method"),
+        ("places", "ip"),
+        ("free", "ip"),
+        ("items", "path"),
+        ("typo", "route"),
+        ("", "method"),
+    ] {
         let response = it.authorize(route, json!({})).await?;
         ensure!(response["code"] == 400 && response["field"] == field, "{route}: {response}");
     }
     ensure!(it.authorize("slots", json!({})).await?["reason"] == "end_not_reported");
+    ensure!(it.authorize("shut", json!({})).await?["reason"] == "edge_route");
     // Express runs the handler of `/items/:id` for this path.
     ensure!(it.authorize("items", json!({"path": "/Items/7"})).await?["verdict"] == "denied");
     Ok(())
@@ -224,6 +287,10 @@ async fn guesses_are_throttled_and_never_echoed() -> anyhow::Result<()> {
     let mut it = Fixture::start().await?;
     let misplaced = it.post("", &json!({"headers": it.key})).await?;
     ensure!(misplaced["code"] == 400 && !misplaced.to_string().contains(&it.key), "{misplaced}");
+    let revoked =
+        it.node.command_line()?.args(["keys", "revoke", &it.key[1..], "--yes"]).output()?;
+    let error = String::from_utf8(revoked.stderr)?;
+    ensure!(error.contains("ID") && !error.contains(&it.key[1..]), "{error}");
     let valid = std::mem::replace(&mut it.key, "guess".to_owned());
     for status in [401, 401, 401, 429] {
         let response = it.authorize("api", attempt(1)).await?;

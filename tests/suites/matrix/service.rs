@@ -36,12 +36,14 @@ impl ServiceCall {
 
     /// The response that the service sends.
     pub(super) fn response(&self) -> anyhow::Result<HttpResponse> {
-        let mut response = self.decision["response"].clone();
-        let headers: std::collections::HashMap<String, String> =
-            serde_json::from_value(response["headers"].take())?;
+        let (response, mut headers) = (&self.decision["response"], http::HeaderMap::new());
+        for (name, value) in response["headers"].as_object().context("no headers")? {
+            let value = value.as_str().context("no text")?.as_bytes().try_into()?;
+            headers.insert(http::HeaderName::from_lowercase(name.as_bytes())?, value);
+        }
         Ok(HttpResponse {
             status: response["status"].to_string().parse()?,
-            headers: (&headers).try_into()?,
+            headers,
             body: response["body"].as_str().context("no body")?.to_owned().into(),
         })
     }

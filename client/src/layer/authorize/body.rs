@@ -37,7 +37,7 @@ impl<B: Body<Data = Bytes>> AuthorizedBody<B> {
         is_head: bool,
     ) -> Response<Self> {
         let (head, body) = response.into_parts();
-        let mut body = Self::new(AnyBody::forwarded(body));
+        let mut body = Self::forwarded(body);
         if permit.hold.is_none() {
             return Response::from_parts(head, body);
         }
@@ -58,6 +58,10 @@ impl<B: Body<Data = Bytes>> AuthorizedBody<B> {
             body.permit = Some(permit);
         }
         Response::from_parts(head, body)
+    }
+
+    pub(super) fn forwarded(body: B) -> Self {
+        Self::new(AnyBody::forwarded(body))
     }
 
     fn is_exhausted(&self) -> bool {

@@ -82,6 +82,15 @@ impl<A: Authorize> AuthorizeLayer<A> {
         self
     }
 
+    /// Whether an outer layer has applied the same route, so that the request counts once.
+    fn has_admitted(&self, parts: &Parts) -> bool {
+        let Some(outer) = parts.extensions.get::<Admission>() else { return false };
+        match &*self.route {
+            "" => parts.extensions.get::<RoutedByLine>().is_some(),
+            route => outer.with_outer().any(|admission| admission.route() == route),
+        }
+    }
+
     fn request(&self, parts: &Parts) -> auth::Request {
         let mut request = auth::Request::route(&*self.route).http(parts);
         if let Some(describe) = &self.describe {
@@ -150,7 +159,18 @@ where
         let fresh = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, fresh);
         let (mut parts, body) = request.into_parts();
-        let request = self.layer.request(&parts);
+        if self.layer.has_admitted(&parts) {
+            let response = inner.call(Request::from_parts(parts, body));
+            return Box::pin(async move { Ok(response.await?.map(AuthorizedBody::forwarded)) });
+        }
+        let mut request = self.layer.request(&parts);
+        if !cfg!(feature = "axum") && is_of_axum::<In>() {
+            // A nested router may have cut the path. Without one, Tollgate refuses if it matters.
+            request.message.path.clear();
+        }
+        if self.layer.route.is_empty() {
+            parts.extensions.insert(RoutedByLine);
+        }
         let authorizer = self.layer.authorizer.clone();
         Box::pin(async move {
             let is_grpc = auth::is_grpc(&request.message);
@@ -164,7 +184,9 @@ where
                 }
             };
             parts.extensions.insert(permit.identity().clone());
-            parts.extensions.insert(Admission::clone(&permit));
+            if let Some(outer) = parts.extensions.insert(Admission::clone(&permit)) {
+                permit.set_outer(outer);
+            }
             let is_head = parts.method == http::Method::HEAD;
             match inner.call(Request::from_parts(parts, body)).await {
                 Ok(mut response) => {
@@ -178,6 +200,14 @@ where
             }
         })
     }
+}
+
+/// Marks a request that has passed [`AuthorizeLayer::by_request_line`].
+#[derive(Clone)]
+struct RoutedByLine;
+
+fn is_of_axum<B>() -> bool {
+    std::any::type_name::<B>().contains("axum")
 }
 
 /// Lists keep the service's own items.
@@ -205,4 +235,13 @@ fn is_proxy_address(ip: &str, headers: &HeaderMap) -> bool {
     lines().next().is_some()
         && ip.parse().is_ok_and(is_private)
         && !lines().any(|line| line.to_str().is_ok_and(|line| line.contains(ip)))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn axum_is_recognized_by_its_body() {
+        assert!(super::is_of_axum::<axum::body::Body>());
+        assert!(!super::is_of_axum::<tonic::body::Body>());
+    }
 }

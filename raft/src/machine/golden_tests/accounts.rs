@@ -3,7 +3,7 @@
 use tollgate_core::bill::{BillId, BillKind, BillTag};
 
 use super::*;
-use crate::meta::{LEVEL_OF_BILLS, LEVEL_OF_BOOKS};
+use crate::meta::{LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_ONE_REFUND};
 
 /// A metered month and credits, with top-ups, notices and a deletion.
 pub(super) fn commands(level: u32) -> Vec<Command> {
@@ -84,6 +84,11 @@ pub(super) fn bills(level: u32, charged_at: Now) -> Vec<Call> {
     let mut calls: Vec<_> = (1..4).map(|it| call(BillKind::Numbered, it, charge.clone())).collect();
     calls.push(Call::new(Command::Void { ids: vec![id(2), id(4)] }));
     calls.extend([4, 5].map(|it| call(BillKind::Random, it, charge.clone())));
-    calls.push(call(BillKind::Redeemed, 6, Command::RollBack { charges, charged_at }));
+    let rollback = Command::RollBack { charges, charged_at };
+    calls.push(call(BillKind::Redeemed, 6, rollback.clone()));
+    if level >= LEVEL_OF_ONE_REFUND {
+        calls.extend([2, 3].map(|it| call(BillKind::Redeemed, it, rollback.clone())));
+        calls.push(Call::new(Command::Void { ids: vec![id(3)] }));
+    }
     calls
 }

@@ -69,12 +69,14 @@ impl Gate {
         headers.get(TOKEN_HEADER).or_else(|| headers.get(AUTHORIZATION))
     }
 
-    /// Admits a call by its connection's certificate, or else by its token.
+    /// Admits a call by its connection's certificate, or else by its token. Returns the permissions
+    /// that an admin token lists.
     ///
     /// # Errors
     /// [`AccessError`], which has been logged.
-    pub fn admit(&self, token: Option<&HeaderValue>) -> Result<(), AccessError> {
-        let Err(error) = self.verify(token) else { return Ok(()) };
+    pub fn admit(&self, token: Option<&HeaderValue>) -> Result<Option<PermissionSet>, AccessError> {
+        let verified = self.verify(token);
+        let Err(error) = verified else { return verified };
         let Self { listener, peer, .. } = *self;
         call_peer::sync_scope(peer, || match error {
             AccessError::Unauthenticated(error) => {
@@ -87,17 +89,17 @@ impl Gate {
         Err(error)
     }
 
-    fn verify(&self, token: Option<&HeaderValue>) -> Result<(), AccessError> {
+    fn verify(&self, token: Option<&HeaderValue>) -> Result<Option<PermissionSet>, AccessError> {
         let now = self.access.now();
         let missing = match &self.certificate {
-            Some(certificate) if certificate.is_valid(now) => return Ok(()),
+            Some(certificate) if certificate.is_valid(now) => return Ok(None),
             Some(_) => AuthnError::CertificateExpired,
             None => AuthnError::Anonymous,
         };
         let token = token.ok_or(missing)?.as_bytes();
         let is_equal = |own: &HeaderValue| verify_slices_are_equal(own.as_bytes(), token).is_ok();
         if self.edge_tokens.iter().any(is_equal) {
-            return Ok(());
+            return Ok(None);
         }
         let record = self.access.tokens.find(bearer(token).unwrap_or(token), now)?;
         // A token that was given a permission is meant to call.
@@ -106,7 +108,7 @@ impl Gate {
         {
             return Err(ForbiddenError::NoDecisions(role).into());
         }
-        Ok(())
+        Ok(Some(record.permissions))
     }
 }
 

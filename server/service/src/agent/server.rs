@@ -146,6 +146,7 @@ async fn decide(
     };
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
+    let bill = options.bill;
     let decide = pin!(async {
         let previous = if is_route { limits_for_agent(decider, &active, &request)? } else { None };
         let active = previous.as_ref().map_or(&**active, |previous| &previous.config);
@@ -158,7 +159,8 @@ async fn decide(
         // Earlier agents refund only queued requests, and do not ask.
         let wants_receipt = message.wants_receipt
             || is_route && message.max_wait > 0 && !checked.decision.delay().is_zero();
-        let receipt = wants_receipt.then(|| decider.issue_receipt(&mut checked, hold.descriptors));
+        let receipt =
+            wants_receipt.then(|| decider.issue_receipt(&mut checked, hold.descriptors, bill));
         // Only a stream numbers its requests.
         let first = checked.plan.operations.first().filter(|_| message.id != 0);
         Ok(DecideResponse {

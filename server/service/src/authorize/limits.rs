@@ -301,7 +301,8 @@ impl<'a> RequestLimits<'a> {
 
     /// Only the edge of this process, which normalizes its targets, takes an open receipt.
     fn receipt(&self, checked: &mut CheckResult<'_>, held: u32) -> Option<Receipt> {
-        let receipt = self.decider.issue_receipt(checked, held)?;
+        let bill = if let Asker::Code(Some(ids)) = self.asker { Some(ids.bill) } else { None };
+        let receipt = self.decider.issue_receipt(checked, held, bill)?;
         match self.request.normalized {
             Some(_) => Some(receipt),
             None => self.decider.seal(receipt).map(Receipt::Sealed),

@@ -6,7 +6,7 @@
 use tollgate_core::bill::{BillId, BillKind, BillTag};
 use tollgate_core::command::DecisionTag;
 use tollgate_core::key::{KeySecret, ReservationId};
-use tollgate_proto::v1::{Attempt, AuthorizeRequest, FieldError, FieldErrorKind};
+use tollgate_proto::v1::{AttemptView, AuthorizeView, FieldError, FieldErrorKind};
 
 use super::Caller;
 use crate::authorize::CallIds;
@@ -40,10 +40,10 @@ impl Session {
 
 /// The IDs of a call that has an `attempt`.
 pub(super) fn ids(
-    message: &AuthorizeRequest,
+    message: &AuthorizeView<'_>,
     caller: Caller<'_>,
 ) -> Result<Option<CallIds>, FieldError> {
-    let Some(Attempt { ref session, sequence, oldest, is_retry }) = message.attempt else {
+    let Some(AttemptView { session, sequence, oldest, is_retry }) = message.attempt else {
         return Ok(None);
     };
     if oldest > sequence {
@@ -53,7 +53,7 @@ pub(super) fn ids(
     let session = Session::new(session, caller, "attempt.session")?;
     let bill = BillTag { id: session.bill(sequence), kind: BillKind::Numbered, oldest };
     let overflow = |number: u64| number >> (u64::BITS - HASH_BITS);
-    let hash = overflow(session.0.fingerprint(&request_bytes(message)).low());
+    let hash = overflow(hash_request(message, &session.0));
     let decision = DecisionTag {
         session: bill.id.sender.wrapping_add(overflow(sequence)),
         sequence: sequence << HASH_BITS | hash,
@@ -64,12 +64,12 @@ pub(super) fn ids(
     Ok(Some(CallIds { decision, bill, hold: session.hold(sequence) }))
 }
 
-/// All that can change the decision, each part with its length.
-fn request_bytes(message: &AuthorizeRequest) -> Vec<u8> {
-    let AuthorizeRequest { route, method, scheme, host, path, ip, certificate, .. } = message;
+/// Hashes all that can change the decision, each part with its length.
+fn hash_request(message: &AuthorizeView<'_>, key: &KeySecret) -> u64 {
+    let AuthorizeView { route, method, scheme, host, path, ip, certificate, .. } = message;
     let mut bytes = Vec::with_capacity(1_024);
     let mut add = |part: &[u8]| {
-        prost::encoding::encode_varint(part.len() as u64, &mut bytes);
+        bytes.extend_from_slice(&(part.len() as u32).to_le_bytes());
         bytes.extend_from_slice(part);
     };
     add(&[message.can_hold.into(), message.can_wait.into(), message.values.len() as u8]);
@@ -77,9 +77,9 @@ fn request_bytes(message: &AuthorizeRequest) -> Vec<u8> {
     for text in [route, method, scheme, host, path, ip, certificate].into_iter().chain(values) {
         add(text.as_bytes());
     }
-    for header in &message.headers {
-        add(header.name.as_bytes());
-        add(&header.value);
+    for (name, value) in &message.headers {
+        add(name.as_bytes());
+        add(value);
     }
-    bytes
+    key.fingerprint(&bytes).low()
 }

@@ -2,8 +2,8 @@
 
 use tollgate_proto::v1::authorization_server::Authorization;
 use tollgate_proto::v1::{
-    AbandonRequest, AbandonResponse, AuthorizeRequest, AuthorizeResponse, RenewHoldsRequest,
-    RenewHoldsResponse, SettleRequest, SettleResponse,
+    AbandonRequest, AbandonResponse, AuthorizeRequest, AuthorizeResponse, AuthorizeView,
+    RenewHoldsRequest, RenewHoldsResponse, SettleRequest, SettleResponse,
 };
 use tonic::{Request, Response, Status};
 
@@ -26,8 +26,9 @@ impl AuthorizeApi {
         request: Request<AuthorizeRequest>,
     ) -> Result<Response<AuthorizeResponse>, Status> {
         let call = CallInfo::from_grpc(&request, self.tracer());
-        let (metadata, _, message) = request.into_parts();
-        respond(self.decide(message, self.admit(metadata.as_ref())?, call)).await
+        let (metadata, _, mut message) = request.into_parts();
+        let message = AuthorizeView::new(&mut message);
+        respond(self.decide(&message, self.admit(metadata.as_ref())?, call)).await
     }
 
     async fn renew(

@@ -12,22 +12,21 @@ mod response;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
-use tollgate_admin_api::role::{ListenerPermissions, Permission};
+use tollgate_admin_api::role::{ListenerPermissions, Permission, PermissionSet};
 use tollgate_core::command::{HoldAction, HoldUpdate};
 use tollgate_core::reservation::HOLD_TERM;
 use tollgate_core::time::Monotonic;
-use tollgate_proto::v1::{AuthorizeRequest, AuthorizeResponse};
+use tollgate_proto::v1::{AuthorizeResponse, AuthorizeView};
 use tollgate_registry::Registry;
-use tollgate_registry::access::AccessControl;
+use tollgate_registry::access::{AccessControl, Gate};
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::trace::Tracer;
 
 use crate::authorize::{AuthzResult, AuthzService};
 use crate::call_info::CallInfo;
-use crate::decide::Decider;
+use crate::decide::{DecideError, Decider};
 use crate::decision_api::{DecisionApi, DecisionApiError};
 use crate::holds::{RemoteHolds, Ticket};
 
@@ -48,6 +47,13 @@ pub struct AuthorizeApi {
 #[derive(Clone, Copy)]
 pub(crate) struct Caller<'a> {
     token: &'a [u8],
+}
+
+impl<'a> Caller<'a> {
+    /// The sender of these headers, whose permission has been checked.
+    pub(crate) fn permitted(headers: &'a HeaderMap) -> Self {
+        Self { token: Gate::token(headers).map_or(&[], HeaderValue::as_bytes) }
+    }
 }
 
 impl AuthorizeApi {
@@ -76,31 +82,42 @@ impl AuthorizeApi {
 
     /// Checks the permission of a call with these headers.
     pub(crate) fn admit<'a>(&self, headers: &'a HeaderMap) -> Result<Caller<'a>, DecisionApiError> {
-        let token = headers.get(AUTHORIZATION);
         if !self.is_agent() {
-            self.access.authorize(Permission::Authorize, token, self.listener)?;
+            self.access.authorize(Permission::Authorize, Gate::token(headers), self.listener)?;
         }
-        Ok(Caller { token: token.map_or(&[], HeaderValue::as_bytes) })
+        Ok(Caller::permitted(headers))
+    }
+
+    /// Whether a gate has verified a token whose permissions make [`Self::admit`] needless.
+    pub(crate) fn permits(&self, verified: Option<PermissionSet>) -> bool {
+        verified.is_some_and(|it| it.union(self.listener.public).contains(Permission::Authorize))
     }
 
     /// Decides on a request, and charges its limits.
     pub(crate) async fn decide(
         &self,
-        mut message: AuthorizeRequest,
+        message: &AuthorizeView<'_>,
         caller: Caller<'_>,
         call: CallInfo,
     ) -> Result<AuthorizeResponse, DecisionApiError> {
-        message.headers.iter_mut().for_each(|header| header.name.make_ascii_lowercase());
         let active = self.decider.active();
-        let values = request::context_values(&message)?;
-        let request = request::parse(&message, &values, &active.authorization)?;
-        let ids = attempt::ids(&message, caller)?;
+        let values = request::context_values(message)?;
+        let request = request::parse(message, &values, &active.authorization)?;
+        let ids = attempt::ids(message, caller)?;
+        if let Some(ids) = &ids
+            && (active.has_long_term && !self.decider.refunds_once()
+                || ids.decision.is_retry && !self.decider.deduplicates())
+        {
+            return Err(DecideError::FeatureLevel.into());
+        }
         let deadline = call.deadline;
+        // Filled in place: every future on the way back would copy it.
+        let mut response = AuthorizeResponse::default();
         let respond = |mut result: AuthzResult<'_>| {
-            let response = response::build(&message, &request, ids.as_ref(), &mut result);
-            (response, result.ticket)
+            response = response::build(message, &request, ids.as_ref(), &mut result);
+            result.ticket
         };
-        let (response, ticket) =
+        let ticket =
             self.service.check_for_code(&active, &request, call, ids.as_ref(), respond).await;
         match ticket {
             Some(ticket) if response.hold.is_some() && !ticket.estimates.is_empty() => {

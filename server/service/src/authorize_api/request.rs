@@ -5,7 +5,7 @@ use tollgate_auth::{
     body_context_value,
 };
 use tollgate_edge::parse_address;
-use tollgate_proto::v1::{AuthorizeRequest, FieldError, FieldErrorKind};
+use tollgate_proto::v1::{AuthorizeView, FieldError, FieldErrorKind};
 
 use crate::authorize::MAY_WAIT_KEY;
 use crate::snapshot::Authorization;
@@ -21,16 +21,16 @@ const MEMBER_BYTES_MAX: usize = 4 << 10;
 
 /// The caller's values as entries of the context, of which Tollgate's own stay out of reach.
 pub(super) fn context_values(
-    message: &AuthorizeRequest,
+    message: &AuthorizeView<'_>,
 ) -> Result<Vec<(String, String)>, FieldError> {
     FieldErrorKind::check_count(VALUES_MAX, message.values.len()).map_err(|it| it.at("values"))?;
-    let entry = |(name, value): (&String, &String)| match name.split_once(':') {
+    let entry = |(&name, &value): (&&str, &&str)| match name.split_once(':') {
         Some(("body", pointer)) if pointer.starts_with('/') => {
-            let members = (value.len() <= MEMBER_BYTES_MAX).then(|| std::slice::from_ref(value));
-            Ok((format!("{BODY_KEY}{pointer}"), body_context_value(members)))
+            let members = (value.len() <= MEMBER_BYTES_MAX).then(|| vec![value.to_owned()]);
+            Ok((format!("{BODY_KEY}{pointer}"), body_context_value(members.as_deref())))
         }
         Some(("context", key)) if key != ROUTE_KEY && !key.starts_with("tollgate.") => {
-            Ok((key.to_owned(), value.clone()))
+            Ok((key.to_owned(), value.to_owned()))
         }
         _ => Err(FieldErrorKind::unknown_name(
             name,
@@ -41,13 +41,13 @@ pub(super) fn context_values(
     message.values.iter().map(entry).collect()
 }
 
-/// The request of a message whose header names are in lower case.
+/// The request that a message describes.
 pub(super) fn parse<'a>(
-    message: &'a AuthorizeRequest,
+    message: &AuthorizeView<'a>,
     values: &'a [(String, String)],
     authorization: &Authorization,
 ) -> Result<AuthRequest<'a>, FieldError> {
-    let AuthorizeRequest { route, method, scheme, host, path, headers, ip, .. } = message;
+    let AuthorizeView { route, method, scheme, host, path, ref headers, ip, .. } = *message;
     FieldErrorKind::check_count(HEADERS_MAX, headers.len()).map_err(|it| it.at("headers"))?;
     check_parts(message, authorization)?;
     // Frameworks add the zone to a link-local address.
@@ -56,7 +56,7 @@ pub(super) fn parse<'a>(
         return Err(FieldErrorKind::Expected("one IP address").at("ip"));
     }
     let mut context = Vec::with_capacity(4 + values.len());
-    context.extend((!route.is_empty()).then_some((ROUTE_KEY, &**route)));
+    context.extend((!route.is_empty()).then_some((ROUTE_KEY, route)));
     context.push((FROM_CODE_KEY, "true"));
     context.extend(message.can_hold.then_some((REPORTS_END_KEY, "true")));
     context.extend(message.can_wait.then_some((MAY_WAIT_KEY, "true")));
@@ -66,10 +66,10 @@ pub(super) fn parse<'a>(
         scheme,
         host,
         target: if path.is_empty() { "/" } else { path },
-        headers: Headers::merged(headers.iter().map(|it| (&*it.name, &*it.value)).collect()),
+        headers: Headers::merged(headers.clone()),
         source,
         principal: None,
-        certificate: Some(&*message.certificate).filter(|text| !text.is_empty()),
+        certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context,
         normalized: None,
     })
@@ -77,10 +77,10 @@ pub(super) fn parse<'a>(
 
 /// Refuses a call that leaves out a part that a rule reads: `request.method != 'DELETE'` would hold.
 fn check_parts(
-    message: &AuthorizeRequest,
+    message: &AuthorizeView<'_>,
     authorization: &Authorization,
 ) -> Result<(), FieldError> {
-    let AuthorizeRequest { route, method, host, path, ip, .. } = message;
+    let AuthorizeView { route, method, host, path, ip, .. } = message;
     let rule = authorization.authorizer.rule(route);
     if rule.is_none() && !route.is_empty() {
         return Err(FieldErrorKind::unknown_name(route, "the `id` of a route").at("route"));

@@ -7,7 +7,7 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
 use tollgate_nodes::Outcome;
 use tollgate_proto::v1::{
-    self, AuthorizeRequest, AuthorizeResponse, AuthorizeVerdict, Header, HttpResponse, RequestHold,
+    self, AuthorizeResponse, AuthorizeVerdict, AuthorizeView, Header, HttpResponse, RequestHold,
 };
 
 use super::ends::{GRPC_STATUS, NO_HOLDS, ticket_text};
@@ -24,7 +24,7 @@ const OF_THIS_PROCESS: [ErrorCode; 5] = [
 ];
 
 pub(super) fn build(
-    message: &AuthorizeRequest,
+    message: &AuthorizeView<'_>,
     request: &AuthRequest<'_>,
     ids: Option<&CallIds>,
     result: &mut AuthzResult<'_>,
@@ -138,5 +138,5 @@ fn deny(request: &AuthRequest<'_>, result: &AuthzResult<'_>, denial: &Denial) ->
 }
 
 fn header(name: &str, value: impl Into<Vec<u8>>) -> Header {
-    Header { name: name.to_owned(), value: value.into() }
+    Header { name: name.to_ascii_lowercase(), value: value.into() }
 }

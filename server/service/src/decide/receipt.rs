@@ -37,9 +37,9 @@ const SESSION_SHIFT: u32 = 42;
 /// The right to a refund of one request's billed hits.
 #[derive(Clone, Debug)]
 pub enum Receipt {
-    /// The rollback, and when its request is due. Few are redeemed, so it is encrypted only then, or
-    /// to leave this process.
-    Open(Box<(Command, LogTime)>),
+    /// The rollback, when its request is due, and its bill. Few are redeemed, so it is encrypted
+    /// only then, or to leave this process.
+    Open(Box<(Command, LogTime, Option<BillId>)>),
     /// The text for [`Decider::redeem`].
     Sealed(Box<str>),
 }
@@ -51,6 +51,7 @@ impl Decider {
         &self,
         checked: &mut CheckResult<'_>,
         held: u32,
+        bill: Option<BillTag>,
     ) -> Option<Receipt> {
         let CheckResult { plan, decision, outcomes, now, receipt } = checked;
         if let Some(text) = receipt.take() {
@@ -70,7 +71,14 @@ impl Decider {
             return None;
         }
         let rollback = Command::RollBack { charges, charged_at: *now };
-        Some(Receipt::Open(Box::new((rollback, now.log.plus(decision.delay())))))
+        // Each attempt of a call gets a receipt, and its sender can void the bill too.
+        let bill = bill.filter(|tag| tag.kind == BillKind::Numbered).map(|tag| tag.id);
+        Some(Receipt::Open(Box::new((rollback, now.log.plus(decision.delay()), bill))))
+    }
+
+    /// Whether a request is refunded only once by all its receipts and its bill. An agent cannot tell.
+    pub(crate) fn refunds_once(&self) -> bool {
+        !matches!(&self.ledger.backend, Backend::Replicated(store) if !store.refunds_once())
     }
 
     /// Has a receipt redeemed soon, also through an outage or a restart of this process.
@@ -81,7 +89,14 @@ impl Decider {
     /// The text of a receipt.
     pub fn seal(&self, receipt: Receipt) -> Option<Box<str>> {
         let (call, due) = match receipt {
-            Receipt::Open(open) => (Call::new(open.0), open.1.as_nanos()),
+            Receipt::Open(open) => {
+                let (rollback, due, bill) = *open;
+                let bill = bill.map(|id| BillTag::new(BillKind::Redeemed, id));
+                (
+                    Call { bill: bill.filter(|_| self.refunds_once()), ..Call::new(rollback) },
+                    due.as_nanos(),
+                )
+            }
             Receipt::Sealed(text) => return Some(text),
         };
         let uses_bills =
@@ -143,7 +158,8 @@ impl Decider {
         let (call, due) = (Call::try_from(rollback?).ok()?, LogTime::from_nanos(due));
         if uses_bills {
             let id = BillId { sender: random.high(), sequence: random.low() };
-            return Some(Call { bill: Some(BillTag::new(BillKind::Redeemed, id)), ..call });
+            let bill = call.bill.unwrap_or(BillTag::new(BillKind::Redeemed, id));
+            return Some(Call { bill: Some(bill), ..call });
         }
         if !self.deduplicates() {
             let key = key_of(random).into();

@@ -16,6 +16,7 @@ use h2::RecvStream;
 use h2::server::SendResponse;
 use http::request::Parts;
 use http::{Request, Response};
+use tollgate_admin_api::role::PermissionSet;
 use tollgate_edge::OpenBodies;
 use tollgate_listen::budget::MeteredBody;
 use tollgate_proto::grpc::reject_non_grpc;
@@ -95,8 +96,9 @@ impl Calls {
             ));
             return handlers.refuse(call, status);
         }
+        let mut verified = None;
         if let Some(gate) = &handlers.gate
-            && let Some(response) = refusal(gate, &call.head)
+            && let Some(response) = refusal(gate, &call.head, &mut verified)
         {
             return handlers.send(call.responder, response);
         }
@@ -111,8 +113,11 @@ impl Calls {
                 Some(UnaryMethod::Check) => {
                     pin_in_place(|| run_unary(handlers, call, UnaryServices::check))
                 }
+                Some(UnaryMethod::Authorize) if handlers.unary.authorize_api.permits(verified) => {
+                    pin_in_place(|| run_unary(handlers, call, UnaryServices::authorize::<true>))
+                }
                 Some(UnaryMethod::Authorize) => {
-                    pin_in_place(|| run_unary(handlers, call, UnaryServices::authorize))
+                    pin_in_place(|| run_unary(handlers, call, UnaryServices::authorize::<false>))
                 }
                 None => return handlers.route(call),
             };
@@ -126,7 +131,12 @@ impl Calls {
 }
 
 /// The response to a call that the gate refuses. Probes cannot send credentials, so they pass.
-fn refusal(gate: &Gate, head: &Parts) -> Option<Response<Body>> {
+/// `verified` gets the permissions of an admitted token.
+fn refusal(
+    gate: &Gate,
+    head: &Parts,
+    verified: &mut Option<PermissionSet>,
+) -> Option<Response<Body>> {
     let path = head.uri.path();
     if path.starts_with(HEALTH) {
         return None;
@@ -135,7 +145,7 @@ fn refusal(gate: &Gate, head: &Parts) -> Option<Response<Body>> {
     if let Some(response) = reject_non_grpc(&head.method, &head.headers) {
         return Some(response);
     }
-    let error = gate.admit(Gate::token(&head.headers)).err()?;
+    let error = gate.admit(Gate::token(&head.headers)).map(|found| *verified = found).err()?;
     Some(refuse_caller(path, error))
 }
 

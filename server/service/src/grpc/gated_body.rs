@@ -32,7 +32,7 @@ impl<B: Body<Error: Into<StdError>> + Unpin> Body for GatedBody<B> {
         let this = self.get_mut();
         let frame = ready!(Pin::new(&mut this.body).poll_frame(cx));
         Poll::Ready(frame.map(|frame| match this.gate.admit(this.token.as_ref()) {
-            Ok(()) => frame.map_err(Into::into),
+            Ok(_) => frame.map_err(Into::into),
             Err(error) => Err(Status::from(DecisionApiError::from(error)).into()),
         }))
     }

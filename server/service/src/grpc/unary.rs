@@ -8,8 +8,9 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, Method};
-use prost::Message;
+use prost::Message as _;
 use tollgate_proto::grpc;
+use tollgate_proto::v1::AuthorizeView;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
@@ -20,7 +21,7 @@ use super::authorization::PANIC_DENIAL;
 use super::fail_closed::denial_frame;
 use super::frame::{self, FrameBuffer};
 use super::{ExtAuthz, RateLimit, deadline};
-use crate::authorize_api::AuthorizeApi;
+use crate::authorize_api::{AuthorizeApi, Caller};
 use crate::call_info::CallInfo;
 use crate::decision_api::DecisionApiError;
 
@@ -36,6 +37,7 @@ const AUTHORIZE: &str = "/tollgate.v1.Authorization/Authorize";
 
 /// Room for most responses of each call.
 const RATE_LIMIT_BYTES: usize = 128;
+const AUTHORIZE_BYTES: usize = 768;
 const AUTHORIZATION_BYTES: usize = 2_048;
 
 /// A call that can be answered here.
@@ -122,20 +124,22 @@ impl UnaryServices {
         finish(timer, catch_panic_async(answer, panicked).await)
     }
 
-    /// The same for `Authorize`.
-    pub(super) async fn authorize(
+    /// The same for `Authorize`, whose caller's permission a gate may have found already.
+    pub(super) async fn authorize<const IS_PERMITTED: bool>(
         &self,
         headers: &HeaderMap,
         body: &[u8],
     ) -> Option<Result<Bytes, Status>> {
-        let (api, message) = (&self.authorize_api, Message::decode(self.message(body)?).ok()?);
+        let (api, message) = (&self.authorize_api, AuthorizeView::decode(self.message(body)?)?);
         let (timer, call) = start(&self.authorize_api_stopwatch, api.tracer(), headers);
-        let answer = async {
-            let response = api.decide(message, api.admit(headers)?, call).await?;
-            let mut frame = FrameBuffer::with_capacity(AUTHORIZATION_BYTES);
+        let answer = std::pin::pin!(async {
+            let caller =
+                if IS_PERMITTED { Caller::permitted(headers) } else { api.admit(headers)? };
+            let response = api.decide(&message, caller, call).await?;
+            let mut frame = FrameBuffer::with_capacity(AUTHORIZE_BYTES);
             response.encode_raw(frame.buffer());
             Ok(frame.finish())
-        };
+        });
         let result = catch_panic_async(answer, || Err(DecisionApiError::Internal)).await;
         finish(timer, Some(result.map_err(Status::from)))
     }

@@ -47,6 +47,11 @@ pub trait ReplicatedStore: Send + Sync {
         false
     }
 
+    /// Whether a receipt may have its bill's ID.
+    fn refunds_once(&self) -> bool {
+        true
+    }
+
     /// Whether the groups keep [bills](tollgate_core::bill).
     fn keeps_bills(&self) -> bool {
         true

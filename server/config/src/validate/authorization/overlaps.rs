@@ -69,6 +69,7 @@ pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
         .chain(route.identity_headers.iter().map(|header| json!(["identity", header])));
     EdgeGuards {
         rejects: route.direct_response.as_ref().is_some_and(|reply| reply.status.unchecked >= 400),
+        responds: route.direct_response.is_some() || route.redirect.is_some(),
         edits: edits
             .map(|edit| BuildHasherDefault::<DefaultHasher>::new().hash_one(edit))
             .collect(),

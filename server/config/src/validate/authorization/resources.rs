@@ -73,10 +73,12 @@ pub(super) fn publish(
     for (resource, found) in collect(&section, raw, providers, &own) {
         let field = section.index(found.index);
         let field = field.key("resource");
-        let rule = Arc::new(Rule::public(
+        let mut rule = Rule::public(
             format!("{}/resource", found.rule.id).into(),
             found.rule.header_policy.clone(),
-        ));
+        );
+        rule.edge_guards.responds = true;
+        let rule = Arc::new(rule);
         let mut hosts = found.hosts.clone();
         let host = Vec::from_iter(found.url.host().and_then(HostPattern::parse));
         hosts.insert(0, &host);

@@ -4,7 +4,7 @@ pub mod request;
 pub mod response;
 
 use http::{HeaderMap, StatusCode};
-use tollgate_proto::v1::{AbandonRequest, RenewHoldsRequest};
+use tollgate_proto::v1::{AbandonRequest, AuthorizeView, RenewHoldsRequest};
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ContextSource;
 
@@ -54,8 +54,9 @@ impl AuthorizeApi {
             Verb::Authorize => {
                 let parent = self.tracer().parent(headers, ContextSource::Caller);
                 let call = CallInfo { parent, ..CallInfo::default() };
-                let message = parse::<request::Authorize>(body).map_err(without_values)?;
-                let reply = self.decide(message.into_wire(), caller, call).await?;
+                let mut message =
+                    parse::<request::Authorize>(body).map_err(without_values)?.into_wire();
+                let reply = self.decide(&AuthorizeView::new(&mut message), caller, call).await?;
                 json_response(StatusCode::OK, &response::Authorize::from_wire(&reply))
             }
             Verb::Renew => {

@@ -79,7 +79,7 @@ pub struct Renew {
     pub(super) holds: Vec<String>,
 }
 
-/// Frees a request's slots, and charges its costs. Safe to retry; the first report counts.
+/// Frees a request's slots, and charges its costs. Safe to retry.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "SettleRequest"))]
 #[serde(deny_unknown_fields)]
@@ -138,7 +138,7 @@ struct Usage {
 }
 
 /// Undoes calls whose requests did not run: frees their holds, refunds their billed hits, and
-/// refuses attempts that are still on their way. Safe to retry.
+/// keeps late attempts from taking either. Safe to retry.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "AbandonRequest"))]
 #[serde(deny_unknown_fields)]

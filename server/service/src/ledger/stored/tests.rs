@@ -105,7 +105,8 @@ fn refunds_count_once_across_crashes_and_compactions() {
     let (dir, id) = (tempfile::tempdir().unwrap(), BillId::default());
     let node = Node::start(&dir, START, 1_000);
     node.check("monthly", "a", Some(BillTag::new(BillKind::Numbered, id)), |_| ());
-    let receipt = node.check("monthly", "a", None, |mut it| node.decider.issue_receipt(&mut it, 0));
+    let receipt =
+        node.check("monthly", "a", None, |mut it| node.decider.issue_receipt(&mut it, 0, None));
     let receipt = node.decider.seal(receipt.unwrap()).unwrap().into();
     let refunds = [
         RedeemRequest { receipt, ..RedeemRequest::default() },
