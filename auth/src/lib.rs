@@ -25,7 +25,6 @@ mod policy;
 pub mod reasons;
 mod renames;
 mod request;
-mod request_part;
 mod requirement;
 #[cfg(test)]
 mod test_vectors;
@@ -41,7 +40,7 @@ pub use self::api_key::{
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
     AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, Provider, ProviderKind,
-    ROUTE_KEY, RouteAccess, Rule, RuleTable,
+    ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateField, CertificateNames, CertificateSettings, CertificateSource, Certificates,
@@ -65,7 +64,6 @@ pub use self::policy::{
 };
 pub use self::renames::{Aliases, Renames};
 pub use self::request::{AuthRequest, EDGE_KEY, FROM_CODE_KEY, Headers, NormalizedTarget};
-pub use self::request_part::RequestPart;
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;

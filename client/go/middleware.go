@@ -43,7 +43,7 @@ func (c *Client) ProtectFunc(route string, next http.HandlerFunc, amends ...Amen
 
 func (c *Client) serve(w http.ResponseWriter, r *http.Request, request Request, next http.Handler) {
 	ctx, body := r.Context(), r.Body
-	line := maphash.String(seed, request.Method+" "+request.Host+request.Path)
+	line := maphash.String(seed, request.Method+" "+request.Host+request.Path+" "+credentialsOf(request))
 	asked := subject{c, line, request.Route}
 	// A router and its handler may both apply a route, which must count once.
 	for d := FromContext(ctx); d != nil; d = d.outer {
@@ -72,6 +72,14 @@ func (c *Client) serve(w http.ResponseWriter, r *http.Request, request Request, 
 	decision.Response.SetHeaders(w)
 	r = r.WithContext(NewContext(ctx, decision))
 	r.Body = body
+	// net/http deletes the temporary files of uploads only for the original request.
+	if r.MultipartForm == nil {
+		defer func() {
+			if r.MultipartForm != nil {
+				r.MultipartForm.RemoveAll()
+			}
+		}()
+	}
 	if decision.hold == nil {
 		next.ServeHTTP(w, r)
 		return
@@ -85,10 +93,10 @@ func (c *Client) serve(w http.ResponseWriter, r *http.Request, request Request, 
 }
 
 // A subject is what the middleware has asked about. A subrequest has its parent's context, but
-// another line.
+// another line or credential.
 type subject struct {
 	client *Client
-	line   uint64 // hashed, because the query may hold a key
+	line   uint64 // hashed, with the credentials
 	route  string
 }
 
@@ -96,7 +104,11 @@ var seed = maphash.MakeSeed()
 
 // callerOf guesses who sent a request, so that other callers need not wait for its settlement.
 func callerOf(r Request) uint64 {
-	return maphash.String(seed, plainIP(r.IP)+r.Header.Get("Authorization")+r.Header.Get("X-Api-Key"))
+	return maphash.String(seed, plainIP(r.IP)+credentialsOf(r))
+}
+
+func credentialsOf(r Request) string {
+	return r.Header.Get("Authorization") + "\n" + r.Header.Get("X-Api-Key")
 }
 
 // readAhead buffers the body of a queued request. Only at the body's end does net/http begin to

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -135,6 +136,27 @@ func TestSubrequestGetsItsOwnDecision(t *testing.T) {
 	expect(t, "429", get(client.ProtectFunc("", func(w http.ResponseWriter, r *http.Request) {
 		client.Protect("")(nil).ServeHTTP(w, httptest.NewRequest("GET", "/admin", nil).WithContext(r.Context()))
 	})))
+}
+
+func TestOtherCredentialGetsItsOwnDecision(t *testing.T) {
+	client := newMock(t, script{"authorize": {ok(allowed), ok(denied)}}).client()
+	expect(t, "429", get(client.ProtectFunc("api", func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("X-Api-Key", "other")
+		client.Protect("api")(nil).ServeHTTP(w, r)
+	})))
+}
+
+func TestUploadsLeaveNoFiles(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	files := func() int { all, _ := os.ReadDir(os.TempDir()); return len(all) }
+	form := "--b\r\nContent-Disposition: form-data; name=f; filename=f\r\n\r\ndata\r\n--b--"
+	r := httptest.NewRequest("POST", "/", strings.NewReader(form))
+	r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
+	client := newMock(t, script{"authorize": {ok(allowed)}}).client()
+	client.ProtectFunc("api", func(_ http.ResponseWriter, r *http.Request) {
+		expect(t, "<nil> 1", r.ParseMultipartForm(1), files())
+	}).ServeHTTP(httptest.NewRecorder(), r)
+	expect(t, "0", files())
 }
 
 func TestTimedOutHandlerKeepsSlotAndCosts503(t *testing.T) {

@@ -104,6 +104,18 @@ async fn nested_layers_charge_each_route_once() {
 }
 
 #[tokio::test]
+async fn another_tollgate_or_key_is_asked() {
+    let (fake, other) = (fake(), Fake::new().route("api", Route::new()));
+    let inner = |fake| get("").layer(AuthorizeLayer::new(fake, "api"));
+    assert_eq!(call(&fake, inner(other)).await.status(), 401);
+    let change = tower::util::MapRequestLayer::new(|mut request: Request<Body>| {
+        request.headers_mut().insert("x-api-key", 1.into());
+        request
+    });
+    assert_eq!(call(&fake, inner(fake.clone()).layer(change)).await.status(), 401);
+}
+
+#[tokio::test]
 async fn unpolled_ends_count_as_complete() {
     let fake = fake();
     let mut sized = call(&fake, get(async || ([("content-length", "4")], endless()))).await;

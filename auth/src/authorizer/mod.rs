@@ -21,6 +21,7 @@ mod provider;
 #[cfg(test)]
 mod provider_tests;
 mod readings;
+mod request_part;
 mod rule;
 #[cfg(test)]
 mod strip_tests;
@@ -43,6 +44,7 @@ pub use self::guards::EdgeGuards;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
 pub use self::readings::FORM_METHODS_KEY;
+pub use self::request_part::RequestPart;
 pub use self::rule::{RouteAccess, Rule};
 use self::table::Route;
 pub use self::table::RuleTable;

@@ -177,6 +177,15 @@ class Cases:
         self.assertEqual(self.request("/ok")[0]["status"], 201)
         self.assertEqual(len(self.node.calls(AUTHORIZE)), 1)
 
+    def test_another_credential_gets_its_own_decision(self):
+        def with_other_key(app):
+            return lambda scope, *rest: app({**scope, "headers": [(b"x-api-key", b"other")]}, *rest)
+
+        self.app.add_middleware(with_other_key)
+        self.app.add_middleware(TollgateMiddleware, protect=Protect("api"))
+        self.request("/ok")
+        self.assertEqual(len(self.node.calls(AUTHORIZE)), 2)
+
     def test_usage_reaches_every_route(self):
         self.app.add_middleware(TollgateMiddleware, protect=Protect("outer"))
         self.request("/stream")

@@ -84,7 +84,7 @@ impl Admission {
     }
 
     /// This admission, and those of the layers around it.
-    pub(crate) fn with_outer(&self) -> impl Iterator<Item = &Self> {
+    fn with_outer(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |admission| admission.0.outer.get())
     }
 

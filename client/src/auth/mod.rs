@@ -57,6 +57,12 @@ pub trait Authorize: Clone + Send + Sync + 'static {
     /// without the permission `authorize`. A user's invalid key is a [`Verdict::Denied`].
     fn authorize(&self, request: Request) -> impl Future<Output = Result<Verdict, Error>> + Send;
 
+    /// Whether `other` is a clone of this one. Nested layers of clones apply a route only once.
+    fn is_same(&self, other: &Self) -> bool {
+        let _ = other;
+        false
+    }
+
     /// Receives an error that no caller would see; see [`on_error`](crate::Builder::on_error).
     fn report_error(&self, error: &Error) {
         let _ = error;

@@ -46,6 +46,11 @@ impl Request {
         self.message.method = parts.method.as_str().to_owned();
         self.message.scheme = uri.scheme_str().unwrap_or("http").to_owned();
         self.message.host = host.unwrap_or_default().to_owned();
+        // A handler may read either name. Tollgate denies a list of two with 400.
+        if let Some(other) = host_header().filter(|it| !it.eq_ignore_ascii_case(&self.message.host))
+        {
+            self.message.host.extend([", ", other]);
+        }
         self.message.path = uri.path_and_query().map(ToString::to_string).unwrap_or_default();
         self.message.headers.reserve(parts.headers.len());
         for (name, value) in &parts.headers {
@@ -127,4 +132,15 @@ fn peer_ip(parts: &Parts) -> Option<IpAddr> {
         return Some(peer.ip());
     }
     Some(parts.extensions.get::<TcpConnectInfo>()?.remote_addr()?.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn conflicting_hosts_are_both_sent() {
+        for (header, sent) in [("A", "a"), ("b", "a, b")] {
+            let request = http::Request::get("http://a/").header("host", header).body(()).unwrap();
+            assert_eq!(super::Request::route("r").http(&request.into_parts().0).message.host, sent);
+        }
+    }
 }

@@ -95,6 +95,10 @@ impl Fake {
 }
 
 impl Authorize for Fake {
+    fn is_same(&self, other: &Self) -> bool {
+        std::ptr::eq(&raw const *self.0, &raw const *other.0)
+    }
+
     async fn authorize(&self, request: Request) -> Result<Verdict, Error> {
         let call = RecordedCall::Authorize(Box::new(request.clone()));
         self.execute(call, |ledger| self.decide(ledger, &request.message))

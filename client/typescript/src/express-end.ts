@@ -49,7 +49,9 @@ export async function settleAtEnd(admission: Admission, request: Request, respon
   // The client's leaving is the likely cause of a later error, and must not make the work free.
   if (end === "cancelled" && !hadHeaders && status >= 500) status = 0;
   const values = { ...sent.values, ...toValues("header", response.getHeaders()) };
-  const hasFailed = end === "complete" && (exit === "threw" || status === 500);
+  // An error handler may have recovered with a whole response of its own.
+  const hasRecovered = status < 400 && !sent.hasOutput;
+  const hasFailed = end === "complete" && ((exit === "threw" && !hasRecovered) || status === 500);
   await admission.settle(hasFailed ? "failed" : end, { ...sent, status, values });
 }
 

@@ -100,7 +100,11 @@ export function protectUpgrade(
 
 /** `headers` drops a second `Authorization`, but adapters for serverless platforms fill only it. */
 function allHeaders({ headers, headersDistinct }: IncomingMessage) {
-  return joinHeaders({ ...headers, ...headersDistinct });
+  // Earlier middleware may have replaced a header, and the handler reads the new value.
+  const repeated = Object.entries({ ...headersDistinct }).filter(
+    ([, lines]) => lines?.length !== 1,
+  );
+  return joinHeaders({ ...headersDistinct, ...headers, ...Object.fromEntries(repeated) });
 }
 
 function refuse(socket: Duplex, { status, headers, body }: Admission["response"]) {

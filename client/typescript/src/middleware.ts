@@ -20,7 +20,7 @@ export type RouteOptions<Args extends unknown[]> = Optional<{
 
 /** A request as a server has it: each character of a header is one byte. */
 type Incoming = AuthorizeRequest & { headers: Record<string, string>; path: string };
-type Layer = AuthorizeRequest & { tollgate: Tollgate; admission: Admission };
+type Layer = Incoming & { tollgate: Tollgate; admission: Admission };
 
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd]..:)/;
@@ -63,9 +63,12 @@ export async function admitIncoming<Args extends [object, ...unknown[]]>(
 }
 
 /** A route that is applied twice counts once, and its outer middleware settles it. */
-function reuse(outer: Layer[], tollgate: Tollgate, { route, claims, values }: Incoming) {
+function reuse(outer: Layer[], tollgate: Tollgate, { route, claims, values, headers }: Incoming) {
   const same = outer.find(
-    (at) => at.tollgate === tollgate && route === (route ? at.admission.route : at.route),
+    (at) =>
+      at.tollgate === tollgate &&
+      route === (route ? at.admission.route : at.route) &&
+      ["authorization", "x-api-key"].every((name) => at.headers[name] === headers[name]),
   );
   if (!same) return undefined;
   const hasValues = Object.entries(values ?? {}).every(

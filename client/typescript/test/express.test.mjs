@@ -60,6 +60,23 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
       assert.deepEqual(errors, ["untrusted_proxy"]);
     });
 
+    test("another credential gets its own decision", async (t) => {
+      const authorize = (count) => (count === 1 ? ALLOWED : DENIED);
+      const { tollgate } = await setup(t, { authorize });
+      const change = (req, _, next) => next(void (req.headers["x-api-key"] = "other"));
+      const { url } = await serve(t, protect(tollgate), change, protect(tollgate), fail);
+      assert.equal((await fetch(url, { headers: { "x-api-key": "own" } })).status, 429);
+    });
+
+    test("a recovered error costs its status", async (t) => {
+      const { tollgate, first } = await setup(t, { authorize: HELD });
+      const recover = (error, _, res, next) => (error ? res.send("cached") : next());
+      const { url } = await serve(t, route(protect(tollgate, "api"), fail), recover);
+      await (await fetch(url)).text();
+      const { end, status } = await first("settle");
+      assert.deepEqual([end, status], ["complete", 200]);
+    });
+
     test("denials pass, and mistakes give 503", async (t) => {
       const authorize = (count) =>
         count === 1 ? DENIED : [401, { error: "unauthenticated", message: "" }];

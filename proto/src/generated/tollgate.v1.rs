@@ -1832,7 +1832,7 @@ pub mod authorization_client {
                 .insert(GrpcMethod::new("tollgate.v1.Authorization", "Renew"));
             self.inner.unary(req, path, codec).await
         }
-        /// Frees a request's slots, and charges its costs. Safe to retry; the first report counts.
+        /// Frees a request's slots, and charges its costs. Safe to retry.
         pub async fn settle(
             &mut self,
             request: impl tonic::IntoRequest<super::SettleRequest>,
@@ -1855,7 +1855,7 @@ pub mod authorization_client {
             self.inner.unary(req, path, codec).await
         }
         /// Undoes calls of Authorize whose requests did not run: frees their holds, refunds their billed
-        /// hits, and refuses attempts that are still on their way. Safe to retry.
+        /// hits, and keeps late attempts from taking either. Safe to retry.
         pub async fn abandon(
             &mut self,
             request: impl tonic::IntoRequest<super::AbandonRequest>,
@@ -1912,13 +1912,13 @@ pub mod authorization_server {
             tonic::Response<super::RenewHoldsResponse>,
             tonic::Status,
         >;
-        /// Frees a request's slots, and charges its costs. Safe to retry; the first report counts.
+        /// Frees a request's slots, and charges its costs. Safe to retry.
         async fn settle(
             &self,
             request: tonic::Request<super::SettleRequest>,
         ) -> std::result::Result<tonic::Response<super::SettleResponse>, tonic::Status>;
         /// Undoes calls of Authorize whose requests did not run: frees their holds, refunds their billed
-        /// hits, and refuses attempts that are still on their way. Safe to retry.
+        /// hits, and keeps late attempts from taking either. Safe to retry.
         async fn abandon(
             &self,
             request: tonic::Request<super::AbandonRequest>,

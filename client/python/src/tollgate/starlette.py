@@ -85,7 +85,10 @@ class Protect:
         if SCOPE_KEY not in request.scope or not hasattr(request.app.state, "tollgate"):
             raise RuntimeError("Tollgate needs install(app), also on a mounted application")
         client = request.app.state.tollgate
-        decided = request.scope.setdefault("tollgate.decided", {}).setdefault(client, {})
+        # A subrequest copies the scope. This is hashed, because error pages may print a scope.
+        credentials = [request.headers.get(name) for name in ("authorization", "x-api-key")]
+        sent = hash((request.scope.get("method"), request.scope.get("raw_path"), *credentials))
+        decided = request.scope.setdefault("tollgate.decided", {}).setdefault((client, sent), {})
         options = (self.values, self.ip, self.include_claims)
         if self.route not in decided:
             parts = await self._describe(request)

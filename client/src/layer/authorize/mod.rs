@@ -1,5 +1,6 @@
 //! Middleware that applies a route of `tollgate.yaml` to each request.
 
+mod applied;
 mod body;
 
 use std::fmt;
@@ -14,6 +15,7 @@ use http::{HeaderMap, Request, Response};
 use http_body::Body;
 use tower::{Layer, Service};
 
+use self::applied::Applied;
 pub use self::body::AuthorizedBody;
 use super::ResponseFuture;
 use crate::Error;
@@ -80,15 +82,6 @@ impl<A: Authorize> AuthorizeLayer<A> {
     ) -> Self {
         self.describe = Some(Arc::new(describe));
         self
-    }
-
-    /// Whether an outer layer has applied the same route, so that the request counts once.
-    fn has_admitted(&self, parts: &Parts) -> bool {
-        let Some(outer) = parts.extensions.get::<Admission>() else { return false };
-        match &*self.route {
-            "" => parts.extensions.get::<RoutedByLine>().is_some(),
-            route => outer.with_outer().any(|admission| admission.route() == route),
-        }
     }
 
     fn request(&self, parts: &Parts) -> auth::Request {
@@ -159,17 +152,15 @@ where
         let fresh = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, fresh);
         let (mut parts, body) = request.into_parts();
-        if self.layer.has_admitted(&parts) {
+        let mut request = self.layer.request(&parts);
+        let applied = Applied::new(self.layer.authorizer.clone(), &request.message);
+        if applied.is_in(&parts.extensions) {
             let response = inner.call(Request::from_parts(parts, body));
             return Box::pin(async move { Ok(response.await?.map(AuthorizedBody::forwarded)) });
         }
-        let mut request = self.layer.request(&parts);
         if !cfg!(feature = "axum") && is_of_axum::<In>() {
             // A nested router may have cut the path. Without one, Tollgate refuses if it matters.
             request.message.path.clear();
-        }
-        if self.layer.route.is_empty() {
-            parts.extensions.insert(RoutedByLine);
         }
         let authorizer = self.layer.authorizer.clone();
         Box::pin(async move {
@@ -183,6 +174,7 @@ where
                     return Ok(outage.response.map(AuthorizedBody::from));
                 }
             };
+            applied.add_to(&mut parts.extensions, &permit);
             parts.extensions.insert(permit.identity().clone());
             if let Some(outer) = parts.extensions.insert(Admission::clone(&permit)) {
                 permit.set_outer(outer);
@@ -201,10 +193,6 @@ where
         })
     }
 }
-
-/// Marks a request that has passed [`AuthorizeLayer::by_request_line`].
-#[derive(Clone)]
-struct RoutedByLine;
 
 fn is_of_axum<B>() -> bool {
     std::any::type_name::<B>().contains("axum")

@@ -76,6 +76,10 @@ struct Reply {
 }
 
 impl Authorize for Client {
+    fn is_same(&self, other: &Self) -> bool {
+        std::ptr::eq(&raw const *self.0, &raw const *other.0)
+    }
+
     async fn authorize(&self, request: Request) -> Result<Verdict, Error> {
         let Reply { mut verdict, hold, delay } = match self.request_verdict(&request).await {
             Ok(reply) => reply,

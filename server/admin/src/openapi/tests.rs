@@ -74,7 +74,8 @@ fn privileged_operations_require_a_token() {
     let bearer = json!([{ "bearer": [] }]);
     for (at, operation) in operations(&document) {
         let is_admin = endpoints().any(|verb| at.ends_with(&path_of(verb.path)));
-        let needs = is_admin || at == "POST /v1/refund" || at == "POST /v1/reset";
+        let needs = is_admin
+            || ["/v1/refund", "/v1/reset", "/v1/authorize"].iter().any(|it| at.contains(it));
         assert_eq!(operation["security"] == bearer, needs, "{at}");
     }
 }
