@@ -8,6 +8,7 @@ export const API_NAMES = {
   native: "Decision API",
   ext_authz: "External authorization",
   forward_auth: "Forward auth",
+  authorize: "Authorize",
   edge: "Edge proxy",
 };
 
@@ -59,6 +60,7 @@ export const REASONS = {
   encoded_twice: "double-encoded path",
   encoding: "invalid encoding in the path or JWT",
   encrypted: "encrypted JWTs are not supported",
+  edge_route: "route is only for the edge",
   end_not_reported: "proxy does not report the end of requests",
   expired: "token expired",
   expired_key: "API key expired",
