@@ -3,6 +3,7 @@
 import os
 import unittest
 import warnings
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, suppress
 from unittest.mock import patch
 
@@ -125,8 +126,38 @@ class ClientTest(NodeTest):
         self.assertEqual(result.response.headers, {"x-ratelimit-limit": "9"})
         first, retry = self.node.calls("/v1/check")
         self.assertEqual(first, retry)
-        self.assertIn("idempotency_key", first)
+        self.assertRegex(first["idempotency_key"], "^call:[0-9a-f]{32}:1:1$")
         self.assertEqual(first["subject"]["limits"][0], {"name": "a", "values": {"user": "7"}})
+
+    def test_abandons_a_check_in_doubt_unless_its_work_proceeds(self):
+        client = self.client(timeout=0.3)
+        for last, fail_open in ((OUTAGE, False), (OUTAGE, True), (DENIED, True), (ALLOWED, False)):
+            self.node.on("/v1/check", OUTAGE, last)
+            client.check(Limit("daily"), fail_open=fail_open)
+            client.close()
+        self.assertEqual([call["sequences"] for call in self.node.calls(ABANDON)], [[1], [3]])
+
+    def test_close_refuses_and_refunds_a_queued_request(self):
+        self.node.on(AUTHORIZE, {**HELD, "delay_seconds": 600})
+        client = self.client()
+        with ThreadPoolExecutor() as pool:
+            entered = pool.submit(client.protect("api").__enter__)
+            while not entered.done():
+                client.close()
+        self.assertEqual(entered.result().cause.code, "closed")
+        self.assertEqual(self.ends(), [("not_started", None)])
+
+    def test_a_kept_future_postpones_the_settlement(self):
+        self.node.on(AUTHORIZE, HELD)
+        with closing(self.client()) as client:
+            with client.protect("api") as decision:
+                future = decision.keep(Future())
+                self.assertRaises(TypeError, decision.keep, (line for line in "ab"))
+            decision.report_usage(input=3)
+            future.set_result(None)
+        decision.report_usage(input=4)
+        self.assertEqual(self.node.wait(SETTLE)["usage"], {"input": 3})
+        self.assertEqual([error.code for error in self.errors], ["usage_too_late"])
 
     def test_a_reservation_always_ends(self):
         self.node.on("/v1/reserve", RESERVED)

@@ -73,20 +73,23 @@ async def socket(websocket: WebSocket):
     await websocket.close()
 
 
-class Cases:
+class Requests:
     def setUp(self):
         super().setUp()
         self.node.on(AUTHORIZE, HELD)
         self.client = AsyncClient(self.node.url, on_error=self.errors.append)
         self.app = self.build()
 
-    def request(self, target, *, leaves=False, **scope):
+    def request(self, target, *, leaves=False, then=None, **scope):
         """Returns the messages that the application sends, each with the settlements before it."""
         path, _, query = target.partition("?")
-        sent = []
+        self.sent = sent = []
+        self.answered = asyncio.Event()
 
         async def send(message):
             sent.append({**message, "settled": len(self.ends())})
+            if "body" in message and not message.get("more_body"):
+                self.answered.set()
 
         async def main():
             inbox = asyncio.Queue()
@@ -104,10 +107,14 @@ class Cases:
                     # Some versions of Starlette wrap a stream's exception in a group.
                     if "ZeroDivisionError" not in repr(error):
                         raise
+                if then:
+                    await then()
 
         asyncio.run(main())
         return sent
 
+
+class Cases(Requests):
     def test_every_response_has_headers_and_settles_once(self):
         for target in ("/ok", "/fail?status=404", "/fail", "/stream"):
             self.assertIn((b"ratelimit", b"r=1"), self.request(target)[0]["headers"])
@@ -177,15 +184,6 @@ class Cases:
         self.assertEqual(self.request("/ok")[0]["status"], 201)
         self.assertEqual(len(self.node.calls(AUTHORIZE)), 1)
 
-    def test_another_credential_gets_its_own_decision(self):
-        def with_other_key(app):
-            return lambda scope, *rest: app({**scope, "headers": [(b"x-api-key", b"other")]}, *rest)
-
-        self.app.add_middleware(with_other_key)
-        self.app.add_middleware(TollgateMiddleware, protect=Protect("api"))
-        self.request("/ok")
-        self.assertEqual(len(self.node.calls(AUTHORIZE)), 2)
-
     def test_usage_reaches_every_route(self):
         self.app.add_middleware(TollgateMiddleware, protect=Protect("outer"))
         self.request("/stream")
@@ -232,9 +230,10 @@ class MiddlewareTest(Cases, NodeTest):
         app.add_middleware(TollgateMiddleware, protect=Protect("api"))
         return app
 
-    def test_a_repeated_route_cannot_add_options(self):
-        self.app.get("/more", dependencies=[Depends(Protect("api", values=lambda _: {}))])(ok)
-        self.assertRaisesRegex(RuntimeError, "applies twice", self.request, "/more")
+    def test_a_repeated_route_can_add_options(self):
+        self.app.get("/more", dependencies=[Depends(Protect("api", values=lambda _: {"a": 1}))])(ok)
+        self.request("/more")
+        self.assertEqual(self.node.wait(AUTHORIZE, 2)["values"], {"a": "1"})
 
 
 class DependencyTest(Cases, NodeTest):

@@ -7,6 +7,7 @@ import os
 import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from concurrent.futures import Future
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -70,6 +71,7 @@ class BaseClient:
         parts: RequestParts,
         can_hold: bool,
         is_wanted: Callable[[], Awaitable[bool]] | None = None,
+        counted: str = "",
     ) -> Decision:
         decision = Decision("unavailable", UNAVAILABLE)
 
@@ -84,6 +86,8 @@ class BaseClient:
             return decision
 
         body = _wire.authorize_body(route, parts, can_hold)
+        if counted:
+            body["counted"] = counted
         body["attempt"] = attempt = self._session.begin()
         query = str(body.get("path")).partition("?")[2]
         private = (attempt["session"], query, *body.get("headers", {}).values())
@@ -102,16 +106,53 @@ class BaseClient:
             self._session.end(attempt["sequence"], abandon=call.in_doubt > 0 and not decision)
         if decision.cause:
             self._report(decision.cause)
-        if decision._hold:
+        if decision._hold and decision._hold.id:
             self._session.keep(self._session.holds, decision._hold.id)
         return decision
 
+    async def _queue(
+        self, decision: Decision, wait: Callable[[float, Future[None]], Awaitable[bool]]
+    ) -> Decision:
+        """Returns the decision at the request's turn, or else refunds it and returns a refusal."""
+        if decision._delay_seconds <= 0:
+            return decision
+        stop: Future[None] = Future()
+        stop.add_done_callback(lambda _: self._settle_later(decision, "not_started"))
+        self._session.waiting[id(stop)] = stop
+        is_due = False
+        try:
+            is_due = await wait(decision._delay_seconds, stop)
+        finally:
+            is_open = self._session.waiting.pop(id(stop), None)
+            if is_open and not is_due:
+                await self._settle(decision, "not_started")
+        if is_open:
+            return decision if is_due else Decision("denied", CLIENT_LEFT)
+        cause = UnavailableError("closed", "the client was closed while a request was queued")
+        self._report(cause)
+        return Decision("unavailable", UNAVAILABLE, cause=cause)
+
     async def _settle(self, decision: Decision, end: End) -> None:
-        if hold := decision._hold:
-            decision._hold = None
-            self._session.holds.discard(hold.id)
-            body = _wire.settlement(decision, hold, end)
-            await self._deliver(Call("/v1/authorize/settle", body, secrets=[hold.ticket]))
+        if call := self._release(decision, end):
+            await self._deliver(call)
+
+    def _settle_later(self, decision: Decision, end: End) -> None:
+        if call := self._release(decision, end):
+            self._session.enqueue(call)
+
+    def _release(self, decision: Decision, end: End) -> Call | None:
+        """Returns the settlement, if one is due now. Kept work postpones it."""
+        hold = decision._hold
+        if not hold or not (hold.id or end == "not_started"):
+            return None
+        if running := decision._work.running():
+            running.add_done_callback(lambda _: self._settle_later(decision, end))
+            return None
+        decision._hold = None
+        decision._work.on_late = self._report
+        self._session.holds.discard(hold.id)
+        body = _wire.settlement(decision, hold, end)
+        return Call("/v1/authorize/settle", body, secrets=[hold.ticket])
 
     async def _decide(self, call: Call, kind: type[C], fail_open: bool) -> C:
         try:
@@ -162,11 +203,10 @@ class AsyncClient(BaseClient):
         The block runs for every outcome, so test the decision first.
         """
         decision = await self._authorize(route, parts, can_hold=True)
-        end: End = "not_started"
+        decision = await self._queue(decision, self._io.wait)
+        decision._work.streams = None
+        end: End = "cancelled"
         try:
-            if decision._delay_seconds > 0:
-                await self._io.sleep(decision._delay_seconds)
-            end = "cancelled"
             yield decision
             end = "complete"
         except Exception as error:
@@ -179,8 +219,16 @@ class AsyncClient(BaseClient):
 
     async def check(self, *limits: Limit, hits: int = 1, fail_open: bool = False) -> CheckResult:
         """Spends hits of all the limits, or of none. With `fail_open`, an outage is true."""
-        call = Call("/v1/check", _wire.check_body(limits, hits), _wire.parse_check)
-        return await self._decide(call, CheckResult, fail_open)
+        body = _wire.check_body(limits, hits)
+        attempt = self._session.begin()
+        body["idempotency_key"] = "call:{session}:{sequence}:{oldest}".format_map(attempt)
+        call = Call("/v1/check", body, _wire.parse_check, [attempt["session"]])
+        result = None
+        try:
+            result = await self._decide(call, CheckResult, fail_open)
+            return result
+        finally:
+            self._session.end(attempt["sequence"], abandon=call.in_doubt > 0 and not result)
 
     @asynccontextmanager
     async def reserve(
@@ -215,7 +263,7 @@ class AsyncClient(BaseClient):
             await self._deliver(Call("/v1/commit" if "hits" in body else "/v1/cancel", body))
 
     async def aclose(self, timeout: float = FLUSH_SECONDS) -> None:
-        """Waits at most `timeout` seconds for queued reports, and closes idle connections."""
+        """Refuses queued requests, waits up to `timeout` s for reports, and closes connections."""
         await asyncio.to_thread(self._session.close, timeout)
         await self._nodes.async_io.aclose()
 
@@ -229,5 +277,5 @@ class Client(BaseClient):
     reserve = blocking_scope(AsyncClient.reserve)
 
     def close(self, timeout: float = FLUSH_SECONDS) -> None:
-        """Waits at most `timeout` seconds for queued reports, and closes idle connections."""
+        """Refuses queued requests, waits up to `timeout` s for reports, and closes connections."""
         self._session.close(timeout)

@@ -63,6 +63,8 @@ class Endpoints:
         self._headers = httpx.Headers({"content-type": "application/json"})
         if self._token:
             self._headers["authorization"] = f"Bearer {self._token}"
+        # Equal for clients of the same Tollgate.
+        self.key = (frozenset(self._urls), self._token)
         self._current = 0
         # Parsing a URL costs a tenth of a call.
         self._parse_url = functools.lru_cache(maxsize=64)(httpx.URL)

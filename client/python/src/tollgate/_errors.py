@@ -38,7 +38,7 @@ class Reporter:
 
     def __init__(self, on_error: Callable[[TollgateError], object] | None) -> None:
         self._on_error = on_error or self._log
-        self._quiet_until: dict[type, float] = {}
+        self._quiet_until: dict[str, float] = {}
 
     def __call__(self, error: TollgateError) -> None:
         try:
@@ -48,6 +48,6 @@ class Reporter:
 
     def _log(self, error: TollgateError) -> None:
         now = time.monotonic()
-        if now >= self._quiet_until.get(type(error), now):
-            self._quiet_until[type(error)] = now + LOG_INTERVAL_SECONDS
+        if now >= self._quiet_until.get(error.code, now):
+            self._quiet_until[error.code] = now + LOG_INTERVAL_SECONDS
             log.warning("A call to Tollgate failed: %s", error)

@@ -14,6 +14,7 @@ import os
 import ssl
 import time
 from collections.abc import Callable, Coroutine, Iterator
+from concurrent.futures import Future, wait
 from contextvars import ContextVar
 from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 
@@ -100,6 +101,9 @@ class BlockingIo(Pool):
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251 - there is no event loop
 
+    async def wait(self, seconds: float, stop: Future[None]) -> bool:
+        return not wait([stop], seconds).done
+
     async def send(self, request: httpx.Request, seconds: float, bytes_max: int) -> Reply:
         request.extensions = {"timeout": {"connect": seconds}, "trace": bound_stream}
         deadline.set(time.monotonic() + seconds)
@@ -127,6 +131,10 @@ class AsyncIo(Pool):
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
+
+    async def wait(self, seconds: float, stop: Future[None]) -> bool:
+        await asyncio.wait([asyncio.wrap_future(stop)], timeout=seconds)
+        return not stop.done()
 
     async def send(self, request: httpx.Request, seconds: float, bytes_max: int) -> Reply:
         idle = self.idle(asyncio.get_running_loop())

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
 
 from ._errors import TollgateError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+T = TypeVar("T")
 End = Literal["complete", "failed", "cancelled", "not_started"]
 
 
@@ -101,7 +104,7 @@ class Reservation(CheckResult):
 
 @dataclass(frozen=True, repr=False)
 class Hold:
-    """The slots and estimates of a running request."""
+    """The slots and estimates of a running request. Without an ID, it can only be refunded."""
 
     id: str
     ticket: str
@@ -119,6 +122,30 @@ class Usage(TypedDict, total=False):
     model: str | None
 
 
+@dataclass(repr=False)
+class Work:
+    """What a handler reports and keeps. All decisions on one request share it."""
+
+    usage: dict[str, object] = field(default_factory=dict)
+    values: dict[str, str] = field(default_factory=dict)
+    futures: list[asyncio.Future[Any] | Future[Any]] = field(default_factory=list)
+    # None where no middleware closes them.
+    streams: list[Any] | None = field(default_factory=list)
+    # Set by the settlement.
+    on_late: Callable[[TollgateError], None] | None = None
+
+    def running(self) -> asyncio.Future[Any] | Future[Any] | None:
+        return next((future for future in self.futures if not future.done()), None)
+
+    def report_if_late(self) -> None:
+        if self.on_late:
+            message = (
+                "the request is settled, so its later usage is not charged; pass the task or "
+                "generator to `decision.keep` before the handler returns"
+            )
+            self.on_late(TollgateError("usage_too_late", message))
+
+
 @dataclass
 class Decision(Result):
     """The verdict on a request. It is true if the request is allowed; otherwise send `response`."""
@@ -131,19 +158,35 @@ class Decision(Result):
     _hold: Hold | None = field(default=None, repr=False)
     _delay_seconds: float = field(default=0.0, repr=False)
     _status: int | None = field(default=None, repr=False)
-    _usage: dict[str, object] = field(default_factory=dict, repr=False)
-    _values: dict[str, str] = field(default_factory=dict, repr=False)
+    _counted: str = field(default="", repr=False)
+    _work: Work = field(default_factory=Work, repr=False)
+
+    def keep(self, work: T) -> T:
+        """Holds the slots and accepts usage until a task or future is done. Returns `work`.
+
+        The middleware also takes a response's generator, and closes it if the client leaves.
+        """
+        self._work.report_if_late()
+        if isinstance(work, (asyncio.Future, Future)):
+            self._work.futures.append(work)
+        elif isinstance(work, (Generator, AsyncGenerator)) and self._work.streams is not None:
+            self._work.streams.append(work)
+        else:
+            raise TypeError("keep takes a task or a future, and under `Protect` also a generator")
+        return work
 
     def report_usage(self, **usage: Unpack[Usage]) -> None:
         """Sets the request's usage so far. Each number replaces its earlier value."""
         if unknown := usage.keys() - Usage.__optional_keys__:
             raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
-        self._usage |= {k: v for k, v in usage.items() if v is not None}
+        self._work.report_if_late()
+        self._work.usage |= {k: v for k, v in usage.items() if v is not None}
 
     def report_values(self, values: Mapping[str, object]) -> None:
         """Sets parts of the response that costs read, such as `body:/pages`."""
+        self._work.report_if_late()
         for name, value in values.items():
-            self._values[name] = str(value).lower() if isinstance(value, bool) else str(value)
+            self._work.values[name] = str(value).lower() if isinstance(value, bool) else str(value)
 
     def report_response(self, status: int, headers: Mapping[str, str] | None = None) -> None:
         """Sets the response's status and headers. The middleware does this for you.
@@ -152,4 +195,4 @@ class Decision(Result):
         """
         self._status = status
         for name, value in (headers or {}).items():
-            self._values.setdefault(f"header:{name.lower()}", value)
+            self._work.values.setdefault(f"header:{name.lower()}", value)

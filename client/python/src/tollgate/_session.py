@@ -12,6 +12,7 @@ import secrets
 import threading
 import time
 from collections import deque
+from concurrent.futures import Future
 from typing import Any
 
 from ._endpoints import Call, Endpoints
@@ -41,6 +42,8 @@ class Session:
     def __init__(self, nodes: Endpoints, report: Reporter) -> None:
         self.holds: set[str] = set()
         self.reservations: set[str] = set()
+        # One for each request in a queue. Whoever removes it decides whether the request runs.
+        self.waiting: dict[int, Future[None]] = {}
         self._nodes = nodes
         self._report = report
         self._id = secrets.token_hex(16)
@@ -94,6 +97,9 @@ class Session:
         return False
 
     def close(self, seconds: float) -> None:
+        for key in self.waiting.copy():
+            if stop := self.waiting.pop(key, None):
+                stop.set_result(None)
         with self._changed:
             self._changed.wait_for(lambda: not self._queue, seconds)
         self._nodes.blocking_io.close()

@@ -142,14 +142,16 @@ def count(value: Any) -> int | None:
 
 def settlement(decision: Decision, hold: Hold, end: End) -> dict[str, Any]:
     body: dict[str, Any] = {"ticket": hold.ticket, "end": end}
+    if end == "not_started":
+        return body
     if isinstance(decision._status, int) and 100 <= decision._status <= 599:
         body["status"] = decision._status
-    counts = decision._usage.copy()
+    counts = decision._work.usage.copy()
     model = counts.pop("model", None)
     # A usage without numbers would replace the estimate with a cost of 0.
     if usage := without_none({k: count(v) for k, v in counts.items()}):
         body["usage"] = {**usage, "model": model} if fits(model) else usage
-    values = {name: decision._values.get(name) for name in hold.reads}
+    values = {name: decision._work.values.get(name) for name in hold.reads}
     if values := {name: value for name, value in values.items() if fits(value)}:
         body["values"] = values
     return body
@@ -178,9 +180,12 @@ def parse_decision(response: httpx.Response, data: Any) -> Decision:
     )
     if decision and identity:
         decision._delay_seconds = float(data.get("delay_seconds") or 0)
+        decision._counted = expect(str, data.get("counted") or "")
         if hold := data.get("hold"):
             reads = tuple(hold.get("reads", ()))
             decision._hold = Hold(expect(str, hold["id"]), expect(str, hold["ticket"]), reads)
+        elif ticket := data.get("refund_ticket"):
+            decision._hold = Hold("", expect(str, ticket), ())
     elif decision.outcome == "unavailable":
         message = "Tollgate cannot decide on the request; check `tollgate status`"
         decision.cause = UnavailableError(decision.reason or "unavailable", message)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import inspect
 import ipaddress
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import quote
 
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
@@ -18,8 +18,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ._client import AsyncClient
 from ._errors import log
-from ._exchange import SCOPE_KEY, observe, refuse
+from ._exchange import SCOPE_KEY, Admission, Exchange, observe, refuse
 from ._results import Decision
+from ._target import routed_path
 from ._wire import RequestParts, join_headers, parse_ip, text
 
 __all__ = ["NotAllowedError", "Protect", "TollgateMiddleware", "decision_of", "install"]
@@ -42,10 +43,21 @@ def install(app: Starlette, client: AsyncClient | None = None) -> AsyncClient:
     def build_observed() -> ASGIApp:
         # `add_middleware` would not see the page for an unhandled exception. OpenTelemetry
         # instruments a stack only if it starts with `ServerErrorMiddleware`.
-        return ServerErrorMiddleware(functools.partial(observe, build(), client))
+        return ServerErrorMiddleware(functools.partial(_serve, build(), client))
 
     app.build_middleware_stack = build_observed  # type: ignore[method-assign]
     return client
+
+
+async def _serve(
+    app: ASGIApp, client: AsyncClient, scope: Scope, receive: Receive, send: Send
+) -> None:
+    async def close_first(message: Message) -> None:
+        if message["type"].startswith("lifespan.shutdown."):
+            await client.aclose()
+        await send(message)
+
+    await observe(app, scope, receive, close_first if scope["type"] == "lifespan" else send)
 
 
 def decision_of(request: HTTPConnection) -> Decision:
@@ -67,7 +79,7 @@ class NotAllowedError(Exception):
 class Protect:
     """`Depends(Protect("api"))` runs a handler only if it is allowed, and gives it the `Decision`.
 
-    A route counts a request once, however often it is applied.
+    A limit counts a request once, however many of its routes have that limit.
 
     Args:
         route: The route's ID. Without it, the method, host and path select the route.
@@ -84,46 +96,56 @@ class Protect:
     async def __call__(self, request: HTTPConnection) -> Decision:
         if SCOPE_KEY not in request.scope or not hasattr(request.app.state, "tollgate"):
             raise RuntimeError("Tollgate needs install(app), also on a mounted application")
-        client = request.app.state.tollgate
-        # A subrequest copies the scope. This is hashed, because error pages may print a scope.
-        credentials = [request.headers.get(name) for name in ("authorization", "x-api-key")]
-        sent = hash((request.scope.get("method"), request.scope.get("raw_path"), *credentials))
-        decided = request.scope.setdefault("tollgate.decided", {}).setdefault((client, sent), {})
-        options = (self.values, self.ip, self.include_claims)
-        if self.route not in decided:
-            parts = await self._describe(request)
-            decision = await request.scope[SCOPE_KEY].admit(client, self.route, parts)
-            decided[self.route] = decided[decision.route or self.route] = (decision, options)
-        decision, first_options = decided[self.route]
-        # Ignoring the options could skip a limit, and a second decision would charge twice.
-        if any(own and own != first for own, first in zip(options, first_options)):
-            raise RuntimeError(f"route {self.route!r} applies twice; give its options to the first")
+        exchange = request.scope[SCOPE_KEY].for_dependency(request.scope)
+        exchange.is_refused = True
+        decision = await self._decide(request, exchange, exchange.target.sent_path)
+        if decision and (path := routed_path(request.scope)) != exchange.target.sent_path:
+            second = await self._decide(request, exchange, path)
+            # An open route does not erase the identity.
+            if second.identity.provider if second else second.reason != "no_route":
+                decision = second
         request.state.tollgate = decision
         if not decision:
             raise NotAllowedError(decision)
-        return decision_of(request)
+        exchange.is_refused = False
+        return decision
 
     # Older versions of FastAPI cannot resolve the postponed annotations of a callable object.
     __call__.__annotations__.update({"request": HTTPConnection, "return": Decision})
 
-    async def _describe(self, request: HTTPConnection) -> RequestParts:
+    async def _decide(self, request: HTTPConnection, exchange: Exchange, path: str) -> Decision:
         scope = request.scope
+        client = request.app.state.tollgate
+        scope["headers"] = list(scope["headers"])
         headers = join_headers(scope["headers"])
-        # Some servers leave the query in `raw_path`.
-        path = text(scope.get("raw_path") or quote(scope["path"])).partition("?")[0]
         if scope.get("query_string"):
             path += "?" + text(scope["query_string"])
-        values = self.values(request) if self.values else None
-        return {
+        parts: RequestParts = {
             "method": scope.get("method", "GET"),
             "scheme": "https" if scope.get("scheme") in ("https", "wss") else "http",
             "host": headers.get("host"),
             "path": path,
             "headers": headers,
-            "ip": self.ip(request) if self.ip else _client_ip(scope, headers),
-            "values": await values if inspect.isawaitable(values) else values,
-            "include_claims": self.include_claims,
         }
+        options = {name: value for name, value in vars(self).items() if value and name != "route"}
+        inherited: RequestParts = {}
+        for outer in exchange.allowed_by(client):
+            is_same_route = self.route in (outer.route, outer.decision.route or outer.route)
+            has_options = options.items() <= outer.options.items()
+            if is_same_route and has_options and parts.items() <= outer.parts.items():
+                return outer.decision
+            # Without a name, this may select the same route.
+            if is_same_route or not self.route:
+                inherited = outer.parts
+        parts = inherited | parts
+        if self.ip or not inherited:
+            parts["ip"] = self.ip(request) if self.ip else _client_ip(request, headers)
+        if self.values:
+            values = self.values(request)
+            parts["values"] = await values if inspect.isawaitable(values) else values
+        if self.include_claims:
+            parts["include_claims"] = True
+        return await exchange.admit(Admission(client, self.route, options, parts))
 
 
 @dataclass(eq=False)
@@ -134,6 +156,9 @@ class TollgateMiddleware:
     protect: Protect
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await observe(self._run, scope, receive, send)
+
+    async def _run(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
             if scope["type"] != "lifespan":
                 await self.protect(HTTPConnection(scope))
@@ -150,8 +175,10 @@ class _HandlerMiddleware:
     app: ASGIApp
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await observe(self._run, scope, receive, send)
+
+    async def _run(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def respond(message: Message) -> None:
-            exchange.is_handling = False
             # `BaseHTTPMiddleware` can end an aborted or broken stream as if it were complete.
             exchange.is_streaming = message.get("more_body", message["type"].endswith(".start"))
             await send(message)
@@ -159,7 +186,10 @@ class _HandlerMiddleware:
         if scope["type"] == "lifespan":
             return await self.app(scope, receive, send)
         exchange = scope[SCOPE_KEY]
-        exchange.is_handling = True
+        exchange.target.router_scope = scope
+        # A timeout middleware can return while the handler runs on.
+        handled: asyncio.Future[None] = asyncio.Future()
+        exchange.work.futures.append(handled)
         try:
             await self.app(scope, receive, respond)
         except NotAllowedError as error:
@@ -168,11 +198,11 @@ class _HandlerMiddleware:
             exchange.has_failed = True
             raise
         finally:
-            exchange.is_handling = False
+            handled.set_result(None)
 
 
-def _client_ip(scope: Scope, headers: Mapping[str, str]) -> str | None:
-    ip = parse_ip(scope["client"][0]) if scope.get("client") else None
+def _client_ip(request: HTTPConnection, headers: Mapping[str, str]) -> str | None:
+    ip = parse_ip(peer.host) if (peer := request.client) else None
     forwarded = headers.get("x-forwarded-for", "") + headers.get("forwarded", "")
     # A server that trusts the proxy takes the address from these headers.
     if forwarded and (not ip or (ip not in forwarded and not ipaddress.ip_address(ip).is_global)):
