@@ -12,7 +12,7 @@ import (
 //
 // The decision is never nil: with an error, it is Unavailable.
 func (c *Client) Authorize(ctx context.Context, request Request) (*Decision, error) {
-	return c.authorize(ctx, request, false)
+	return c.authorize(ctx, request, false, "")
 }
 
 // Guard is like [Client.Authorize], and runs work if the request is allowed. It waits for the
@@ -21,13 +21,14 @@ func (c *Client) Authorize(ctx context.Context, request Request) (*Decision, err
 func (c *Client) Guard(
 	ctx context.Context, request Request, work func(context.Context, *Decision) error,
 ) (*Decision, error) {
-	decision, err := c.admit(ctx, request, func(time.Duration) {})
+	s := c.newScope(ctx, nil)
+	defer s.leave()
+	decision, err := s.admit(request, "")
 	if !decision.Allowed() {
 		return decision, err
 	}
 	end := "failed"
-	defer decision.settle()
-	defer func() { decision.setEnd(end, 0, nil) }()
+	defer func() { s.setEnd(end, 0, nil) }()
 	if err = work(NewContext(ctx, decision), decision); err == nil {
 		end = "complete"
 	} else if ctx.Err() != nil {
@@ -36,45 +37,42 @@ func (c *Client) Guard(
 	return decision, err
 }
 
-// admit returns when the request may start. The caller must settle an allowed one.
-func (c *Client) admit(ctx context.Context, request Request, onQueued func(time.Duration)) (*Decision, error) {
+// admit returns when the request has started, or is refused.
+func (s *scope) admit(request Request, counted string) (*Decision, error) {
+	c := s.client
 	c.busy.Add(1)
-	d, err := c.authorize(ctx, request, true)
-	h := &hold{report: d.settlement}
-	d.settle = func() { c.release(ctx, h) }
-	if d.hold != nil {
-		h.id = d.hold.ID
-		c.keep(h)
+	d, err := c.authorize(s.ctx, request, true, counted)
+	s.decision, d.scope = d, s
+	if d.ticket.Reveal() != "" {
+		s.hold.id, s.hold.report = cmp.Or(d.hold, &holdJSON{}).ID, s.settlement
+		c.keep(&s.hold)
 	}
 	c.busy.Add(-1)
-	if d.delay > 0 {
-		onQueued(d.delay)
-		if !sleep(ctx, d.delay) || c.closed.Load() {
-			d.settle()
-			err = cmp.Or(ctx.Err(), ErrClosed)
-			return unavailable(err), err
-		}
+	if !d.Allowed() {
+		return d, err
 	}
-	d.setEnd("cancelled", 0, nil) // in case Close comes first
-	return d, err
+	if d.delay > 0 {
+		queued, cancel := context.WithCancel(s.ctx)
+		defer cancel()
+		defer context.AfterFunc(c.nodes.lifetime, cancel)()
+		sleep(queued, d.delay)
+	}
+	return s.start()
 }
 
-func (c *Client) authorize(ctx context.Context, request Request, isScoped bool) (d *Decision, err error) {
+func (c *Client) authorize(
+	ctx context.Context, request Request, isScoped bool, counted string,
+) (d *Decision, err error) {
 	c.busy.Add(1)
 	defer c.busy.Add(-1)
 	if c.closed.Load() {
 		return unavailable(ErrClosed), ErrClosed
 	}
 	request.IP = plainIP(request.IP)
-	body := authorizeJSON{request, request.Path, joinHeaders(request.Header), isScoped, isScoped, c.session.begin()}
+	headers := joinHeaders(request.Header)
+	body := authorizeJSON{request, request.Path, headers, isScoped, isScoped, counted, c.session.begin()}
 	var inDoubt bool
-	defer func() {
-		if inDoubt && !d.Allowed() {
-			c.abandon(body.Attempt.Sequence)
-		} else {
-			c.session.end(body.Attempt.Sequence)
-		}
-	}()
+	defer func() { c.endCall(body.Attempt.Sequence, inDoubt && !d.Allowed()) }()
 	err = c.nodes.do(ctx, call{
 		path:    "/v1/authorize",
 		body:    &body,
@@ -88,7 +86,10 @@ func (c *Client) authorize(ctx context.Context, request Request, isScoped bool) 
 			d.Identity, d.Statuses = *cmp.Or(j.Identity, &Identity{}), limitStatuses(j.Statuses)
 			if d.Allowed() && isScoped {
 				d.hold, d.delay = j.Hold, time.Duration(j.Delay*float64(time.Second))
-				d.report = report{End: "not_started", Values: map[string]string{}}
+				d.counted, d.ticket = j.Counted, j.RefundTicket
+				if j.Hold != nil {
+					d.ticket = j.Hold.Ticket
+				}
 			} else if d.Outcome == Unavailable && j.Retryable {
 				body.Attempt.IsRetry = true
 				return undecided(d)
@@ -127,17 +128,20 @@ type authorizeJSON struct {
 	Headers map[string]string `json:"headers,omitempty"`
 	CanHold bool              `json:"can_hold,omitempty"`
 	CanWait bool              `json:"can_wait,omitempty"`
+	Counted string            `json:"counted,omitempty"`
 	Attempt attempt           `json:"attempt"`
 }
 
 type decisionJSON struct {
 	Decision
-	Identity  *Identity
-	Statuses  []statusJSON
-	Hold      *holdJSON
-	Retryable bool
-	InDoubt   bool    `json:"in_doubt"`
-	Delay     float64 `json:"delay_seconds"`
+	Identity     *Identity
+	Statuses     []statusJSON
+	Hold         *holdJSON
+	Retryable    bool
+	Counted      string
+	RefundTicket Secret  `json:"refund_ticket"`
+	InDoubt      bool    `json:"in_doubt"`
+	Delay        float64 `json:"delay_seconds"`
 }
 
 type holdJSON struct {

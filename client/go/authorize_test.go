@@ -96,7 +96,7 @@ func TestFullQueueReportsOverflow(t *testing.T) {
 	var reports atomic.Int32
 	client := newMock(t, script{"abandon": {stall}}).client(WithOnError(func(error) { reports.Add(1) }))
 	for range queuedMax + 3 {
-		client.abandon(client.session.begin().Sequence)
+		client.endCall(client.session.begin().Sequence, true)
 	}
 	expect(t, "3 true", reports.Load(), errors.Is(client.Close(), ErrUnavailable))
 }
@@ -153,7 +153,7 @@ func TestAbandonsAreBatched(t *testing.T) {
 	client := m.client()
 	client.turn <- struct{}{}
 	for range batchMax + 1 {
-		client.abandon(client.session.begin().Sequence)
+		client.endCall(client.session.begin().Sequence, true)
 	}
 	<-client.turn
 	expect(t, "<nil> 2 66", client.Close(), len(m.all("abandon")), client.session.begin().Oldest)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"strings"
@@ -40,17 +41,25 @@ type Result struct {
 
 // Check spends hits if every limit allows them. Do the work only if the result has Proceed.
 func (c *Client) Check(ctx context.Context, check Check) (Result, error) {
-	return c.decide(ctx, "/v1/check", check, object{})
+	c.busy.Add(1)
+	defer c.busy.Add(-1)
+	a := c.session.begin()
+	body := object{"idempotency_key": fmt.Sprintf("call:%s:%d:%d", a.Session, a.Sequence, a.Oldest)}
+	var inDoubt bool
+	result, err := c.decide(ctx, call{path: "/v1/check", onDoubt: func() { inDoubt = true }}, check, body)
+	c.endCall(a.Sequence, inDoubt && !result.Proceed)
+	return result, err
 }
 
-func (c *Client) decide(ctx context.Context, path string, check Check, body object) (Result, error) {
-	body["hits"], body["idempotency_key"] = cmp.Or(check.Hits, 1), randomID()
+func (c *Client) decide(ctx context.Context, ask call, check Check, body object) (Result, error) {
+	body["hits"] = cmp.Or(check.Hits, 1)
 	body["subject"] = object{"limits": check.Limits}
 	if len(check.Limits) == 1 && check.Limits[0].Hits == 0 {
 		body["subject"] = object{"limit": check.Limits[0]} // older nodes know only this form
 	}
 	var result Result
-	cause := c.nodes.do(ctx, call{path: path, body: body, timeoutMax: idempotencyWindow, read: result.read})
+	ask.body, ask.timeoutMax, ask.read = body, idempotencyWindow, result.read
+	cause := c.nodes.do(ctx, ask)
 	if cause == nil {
 		return result, nil
 	}

@@ -80,3 +80,20 @@ func TestReservationCancelledInFlightIsFreed(t *testing.T) {
 	close(returned)
 	expect(t, "false context canceled r", r.Proceed, err, m.call("cancel", 0)["reservation"])
 }
+
+func TestDoubtfulCheckIsAbandonedUnlessItProceeds(t *testing.T) {
+	for verdict, want := range map[string]string{"allowed": "<nil> []", "denied": "<nil> [[1]]"} {
+		m := newMock(t, script{"check": {reject(503, "timeout"), ok(`{"verdict":"` + verdict + `"}`)}})
+		client := m.client()
+		must(client.Check(background, daily))
+		expect(t, want, client.Close(), m.fields("abandon", "sequences"))
+		expect(t, "call:"+client.session.id.Reveal()+":1:1", m.call("check", 1)["idempotency_key"])
+	}
+}
+
+func TestCancelledCheckIsAbandoned(t *testing.T) {
+	ctx, cancel := context.WithCancel(background)
+	m := newMock(t, script{"check": {func(w http.ResponseWriter, r *http.Request) { cancel(); stall(w, r) }}})
+	r, _ := m.client().Check(ctx, daily)
+	expect(t, "false [1]", r.Proceed, m.call("abandon", 0)["sequences"])
+}

@@ -63,9 +63,9 @@ func MustNew(options ...Option) *Client {
 	return client
 }
 
-// Close settles the requests that still run as cancelled, and ends reservations. It delivers
-// settlements for up to 3 seconds, and returns an error if any remain. Call it after
-// [net/http.Server.Shutdown]. Later calls of the client return [ErrClosed].
+// Close settles the requests that still run as cancelled, refunds queued ones, and ends
+// reservations. It delivers settlements for up to 3 seconds, and returns an error if any remain.
+// Call it after [net/http.Server.Shutdown]. Later calls of the client return [ErrClosed].
 func (c *Client) Close() error {
 	c.closed.Store(true)
 	defer c.nodes.close()

@@ -4,8 +4,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -32,12 +30,9 @@ type Decision struct {
 
 	hold    *holdJSON
 	delay   time.Duration
-	outer   *Decision // of an enclosing route, whose costs read the same usage
-	subject subject
-	users   atomic.Int32 // the handlers and hijacked connections that need the slots
-	settle  func()
-	mu      sync.Mutex
-	report  report
+	ticket  Secret // the hold's, or else for a refund
+	counted string
+	scope   *scope
 }
 
 // Allowed reports whether the request may run.
@@ -80,6 +75,7 @@ type Response struct {
 
 // Send writes the whole response.
 func (r Response) Send(w http.ResponseWriter) {
+	w.Header().Del("Content-Length") // it may be that of another body
 	r.SetHeaders(w)
 	w.WriteHeader(r.Status)
 	_, _ = io.WriteString(w, r.Body) // fails only if the client has left

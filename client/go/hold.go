@@ -26,9 +26,9 @@ var errHoldLost = errors.New("tollgate: the hold of a running request expired or
 
 // A hold is the slots or hits of a running request or reservation.
 type hold struct {
-	id            string
+	id            string // empty for a refund ticket, which needs no renewal
 	isReservation bool
-	report        func() call // returns the call that would end the hold now
+	report        func() call // returns the call that would end the hold now, if it needs one
 	lost          atomic.Bool
 }
 
@@ -46,7 +46,7 @@ func (c *Client) release(ctx context.Context, h *hold) {
 		return
 	}
 	defer c.busy.Add(-1)
-	if report := h.report(); !c.send(context.WithoutCancel(ctx), report) {
+	if report := h.report(); report.path != "" && !c.send(context.WithoutCancel(ctx), report) {
 		c.enqueue(func() bool { return c.send(c.nodes.lifetime, report) })
 	}
 }
@@ -57,7 +57,7 @@ func (c *Client) renewHolds() {
 		var requests []*hold
 		c.holds.Range(func(key, _ any) bool {
 			switch h := key.(*hold); {
-			case h.lost.Load():
+			case h.id == "", h.lost.Load():
 			case h.isReservation:
 				go c.renew([]*hold{h})
 			default:

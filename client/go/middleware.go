@@ -3,11 +3,14 @@ package tollgate
 import (
 	"bytes"
 	"context"
+	"errors"
 	"hash/maphash"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/netip"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,15 +26,27 @@ type Amend func(request *Request, r *http.Request)
 //
 // An allowed request reaches the handler with its decision in [FromContext], and its response gets
 // the rate-limit headers. Any other request gets Tollgate's denial, or 503. Slots stay taken until
-// the handler returns and any connection that it hijacked is closed.
+// the handler returns and any connection that it hijacked is closed; see also [Decision.Keep].
 func (c *Client) Protect(route string, amends ...Amend) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			request := NewRequest(route, r)
+			v := visit{line: r.Method + " " + request.Path, peer: r.RemoteAddr}
+			rewritten := rewrittenPath(request, r.URL)
 			for _, amend := range amends {
 				amend(&request, r)
 			}
-			c.serve(w, r, request, next)
+			// Later middleware may change the maps.
+			request.Header, request.Values = request.Header.Clone(), maps.Clone(request.Values)
+			v.request = request
+			if rewritten == "" {
+				c.serve(w, r, v, next)
+				return
+			}
+			c.serve(w, r, v, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				v.request.Path, v.isRewritten = rewritten, true
+				c.serve(w, r, v, next)
+			}))
 		})
 	}
 }
@@ -41,37 +56,32 @@ func (c *Client) ProtectFunc(route string, next http.HandlerFunc, amends ...Amen
 	return c.Protect(route, amends...)(next)
 }
 
-func (c *Client) serve(w http.ResponseWriter, r *http.Request, request Request, next http.Handler) {
-	ctx, body := r.Context(), r.Body
-	line := maphash.String(seed, request.Method+" "+request.Host+request.Path+" "+credentialsOf(request))
-	asked := subject{c, line, request.Route}
-	// A router and its handler may both apply a route, which must count once.
-	for d := FromContext(ctx); d != nil; d = d.outer {
-		if asked == d.subject || asked == (subject{d.subject.client, d.subject.line, d.Route}) {
-			d.users.Add(1)
-			defer d.leave()
-			next.ServeHTTP(w, r)
-			return
-		}
+type scopeKey struct{}
+
+func (c *Client) serve(w http.ResponseWriter, r *http.Request, v visit, next http.Handler) {
+	ctx := r.Context()
+	outer, _ := ctx.Value(scopeKey{}).(*scope)
+	if outer != nil && outer.visit.line != v.line {
+		outer = nil // a subrequest counts by itself
 	}
-	warnOfProxy(request)
-	caller := callerOf(request)
-	if ending, ok := c.endings.Load(caller); ok {
-		<-ending.(context.Context).Done()
-	}
-	decision, err := c.admit(ctx, request, func(delay time.Duration) { body = readAhead(r, delay) })
+	s := c.newScope(ctx, outer)
+	s.visit = &v
+	finish := s.leave
+	// Without recover, a panic keeps its stack trace.
+	defer func() { finish() }()
+	stopReading := readAhead(r)
+	decision, err := s.decide()
+	stopReading()
 	if !decision.Allowed() {
 		if err != nil && !hasLeft(ctx) {
 			c.nodes.onError(err)
 		}
+		s.each(func(s *scope) { s.refusal = decision.Response })
 		decision.Response.Send(w)
 		return
 	}
-	decision.outer, decision.subject = FromContext(ctx), asked
-	decision.users.Add(1)
 	decision.Response.SetHeaders(w)
-	r = r.WithContext(NewContext(ctx, decision))
-	r.Body = body
+	r = r.WithContext(context.WithValue(NewContext(ctx, decision), scopeKey{}, s))
 	// net/http deletes the temporary files of uploads only for the original request.
 	if r.MultipartForm == nil {
 		defer func() {
@@ -80,54 +90,59 @@ func (c *Client) serve(w http.ResponseWriter, r *http.Request, request Request, 
 			}
 		}()
 	}
-	if decision.hold == nil {
+	if decision.ticket.Reveal() == "" {
 		next.ServeHTTP(w, r)
 		return
 	}
-	writer := &responseWriter{ResponseWriter: w, client: c, decision: decision, request: r, caller: caller}
+	writer := &responseWriter{ResponseWriter: w, scope: s, request: r, caller: callerOf(v.request)}
 	returned := false
-	// Without recover, a panic keeps its stack trace.
-	defer func() { writer.finish(returned) }()
+	finish = func() { writer.finish(returned) }
 	next.ServeHTTP(writer, r)
 	returned = true
+	if writer.status == http.StatusServiceUnavailable && reflect.TypeOf(next) == timeoutHandler &&
+		decision.hold != nil && !s.isKept.Load() {
+		c.nodes.onError(errHiddenHandler)
+	}
 }
 
-// A subject is what the middleware has asked about. A subrequest has its parent's context, but
-// another line or credential.
-type subject struct {
-	client *Client
-	line   uint64 // hashed, with the credentials
-	route  string
-}
+var (
+	timeoutHandler   = reflect.TypeOf(http.TimeoutHandler(nil, 0, ""))
+	errHiddenHandler = errors.New("tollgate: a handler in http.TimeoutHandler may still run after its " +
+		"settlement; put Protect inside the wrapper, or call Decision.Keep")
+)
 
 var seed = maphash.MakeSeed()
 
 // callerOf guesses who sent a request, so that other callers need not wait for its settlement.
 func callerOf(r Request) uint64 {
-	return maphash.String(seed, plainIP(r.IP)+credentialsOf(r))
+	return maphash.String(seed, plainIP(r.IP)+r.Header.Get("Authorization")+"\n"+r.Header.Get("X-Api-Key"))
 }
 
-func credentialsOf(r Request) string {
-	return r.Header.Get("Authorization") + "\n" + r.Header.Get("X-Api-Key")
-}
+// readAheadAfter spares a request with a prompt decision the buffer.
+const readAheadAfter = 10 * time.Millisecond
 
-// readAhead buffers the body of a queued request. Only at the body's end does net/http begin to
-// notice that an HTTP/1 client leaves.
-func readAhead(r *http.Request, delay time.Duration) io.ReadCloser {
-	body, start := r.Body, time.Now()
-	if r.ProtoMajor != 1 || r.ContentLength == 0 {
-		return body
+// readAhead buffers the body of a request that waits for its decision or its turn. Only at the
+// body's end does net/http begin to notice that an HTTP/1 client leaves.
+func readAhead(r *http.Request) (stop func()) {
+	body := r.Body
+	if r.ProtoMajor != 1 || r.ContentLength == 0 || body == nil {
+		return func() {}
 	}
+	var stopped atomic.Bool
 	head := sync.OnceValues(func() (buffer *bytes.Buffer, err error) {
 		buffer, chunk := new(bytes.Buffer), make([]byte, 4096)
-		for count := 0; err == nil && buffer.Len() <= bodyBytesMax && time.Since(start) < delay; {
+		for count := 0; err == nil && buffer.Len() <= bodyBytesMax && !stopped.Load(); {
 			count, err = body.Read(chunk)
 			buffer.Write(chunk[:count])
 		}
 		return buffer, err
 	})
-	go head()
-	return bufferedBody{body, head}
+	timer := time.AfterFunc(readAheadAfter, func() { head() })
+	return func() {
+		if stopped.Store(true); !timer.Stop() {
+			r.Body = bufferedBody{body, head} // in place, because outer code may read it after a denial
+		}
+	}
 }
 
 type bufferedBody struct {

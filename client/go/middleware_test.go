@@ -191,8 +191,14 @@ func TestPostThatLeavesQueueIsNotStarted(t *testing.T) {
 
 func TestQueuedBodyKeepsItsBytesAndError(t *testing.T) {
 	for _, text := range []string{"short", strings.Repeat("long.", bodyBytesMax)} {
-		body := io.MultiReader(strings.NewReader(text), iotest.ErrReader(io.ErrUnexpectedEOF))
-		data, err := io.ReadAll(readAhead(httptest.NewRequest("POST", "/", body), patience))
+		source, sink := io.Pipe()
+		r := httptest.NewRequest("POST", "/", io.MultiReader(source, iotest.ErrReader(io.ErrUnexpectedEOF)))
+		stop := readAhead(r)
+		split := min(len(text), bodyBytesMax)
+		io.WriteString(sink, text[:split])
+		stop()
+		go func() { io.WriteString(sink, text[split:]); sink.Close() }()
+		data, err := io.ReadAll(r.Body)
 		expect(t, "true unexpected EOF", string(data) == text, err)
 	}
 }
@@ -201,4 +207,20 @@ func TestDenialKeepsNonASCIIHeader(t *testing.T) {
 	m, w := newMock(t, script{"authorize": {ok(strings.Replace(denied, "7", "é€", 1))}}), httptest.NewRecorder()
 	m.client().Protect("api")(nil).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
 	expect(t, "é€", w.Header().Get("Retry-After"))
+}
+
+func TestDenialDropsStaleLength(t *testing.T) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Length", "1")
+	unavailableResponse().Send(w)
+	expect(t, "[]", w.Header()["Content-Length"])
+}
+
+func TestCloseNotifierKeepsWorking(t *testing.T) {
+	m, url := serveHeld(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.(http.Flusher).Flush()
+		<-w.(http.CloseNotifier).CloseNotify()
+	})
+	must(http.Get(url)).Body.Close()
+	expect(t, "cancelled", m.call("settle", 0)["end"])
 }

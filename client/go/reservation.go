@@ -36,8 +36,8 @@ func (c *Client) Reserve(
 	// The call outlasts ctx, because only its response has the ID that frees the hits.
 	go func() {
 		defer c.busy.Add(-1)
-		body := object{"hold_for_seconds": holdSeconds}
-		result, err := c.decide(context.WithoutCancel(ctx), "/v1/reserve", check, body)
+		body := object{"hold_for_seconds": holdSeconds, "idempotency_key": randomID()}
+		result, err := c.decide(context.WithoutCancel(ctx), call{path: "/v1/reserve"}, check, body)
 		if reservation.Result, h.id = result, result.reservation.Reveal(); h.id != "" {
 			c.keep(h)
 		}

@@ -45,11 +45,12 @@ func redact(message, token string, request []byte) string {
 		Headers         map[string]string
 		Path            string
 		Ticket, Session string
+		Key             string `json:"idempotency_key"`
 		Attempt         attempt
 	}
 	_ = json.Unmarshal(request, &sent) // a GET has no body
 	_, query, _ := strings.Cut(sent.Path, "?")
-	values := []string{token, query, sent.Ticket, sent.Session, sent.Attempt.Session}
+	values := []string{token, query, sent.Ticket, sent.Session, sent.Key, sent.Attempt.Session}
 	for _, value := range sent.Headers {
 		values = append(values, value)
 	}

@@ -38,8 +38,12 @@ func (s *session) end(sequences ...uint64) {
 	}
 }
 
-// abandon undoes a call whose request did not run, but may have been charged.
-func (c *Client) abandon(sequence uint64) {
+// endCall abandons a call that may have been charged for work that does not run.
+func (c *Client) endCall(sequence uint64, isAbandoned bool) {
+	if !isAbandoned {
+		c.session.end(sequence)
+		return
+	}
 	c.session.mu.Lock()
 	c.session.doubted[sequence] = true
 	c.session.mu.Unlock()

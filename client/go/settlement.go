@@ -26,22 +26,22 @@ type Usage struct {
 }
 
 // SetUsage reports the request's usage so far, for limits that charge by it. Each positive number
-// replaces an earlier report of it. Any goroutine may call it until the request ends.
+// replaces an earlier report of it. Any goroutine may call it until the request is settled; see
+// [Decision.Keep].
 func (d *Decision) SetUsage(u Usage) {
 	if min(u.Input, u.Output) < 0 && max(u.Input, u.Output) <= 0 {
 		return // a usage of 0 would make the request free
 	}
 	latest := func(now, before int64) int64 { return cmp.Or(min(max(now, 0), hitsMax), before) }
-	for ; d != nil; d = d.outer {
-		d.edit(func(r *report) {
-			old := cmp.Or(r.Usage, &Usage{})
-			r.Usage = &Usage{
-				latest(u.Input, old.Input), latest(u.Output, old.Output),
-				latest(u.CacheRead, old.CacheRead), latest(u.CacheWrite, old.CacheWrite),
-				latest(u.Reasoning, old.Reasoning), cmp.Or(shorten(u.Model), old.Model),
-			}
-		})
-	}
+	d.edit(func(s *scope) {
+		s.served = true
+		old := cmp.Or(s.report.Usage, &Usage{})
+		s.report.Usage = &Usage{
+			latest(u.Input, old.Input), latest(u.Output, old.Output),
+			latest(u.CacheRead, old.CacheRead), latest(u.CacheWrite, old.CacheWrite),
+			latest(u.Reasoning, old.Reasoning), cmp.Or(shorten(u.Model), old.Model),
+		}
+	})
 }
 
 // SetValue reports a part of the response that a cost reads, by "body:/POINTER", "header:NAME" or
@@ -50,18 +50,16 @@ func (d *Decision) SetValue(name, value string) {
 	if !strings.HasPrefix(name, "body:") {
 		name = strings.ToLower(name)
 	}
-	for ; d != nil; d = d.outer {
-		d.edit(func(r *report) {
-			if slices.Contains(d.hold.Reads, name) {
-				r.Values[name] = shorten(value)
-			}
-		})
-	}
+	d.edit(func(s *scope) {
+		if h := s.decision.hold; h != nil && slices.Contains(h.Reads, name) {
+			s.report.Values[name], s.served = shorten(value), true
+		}
+	})
 }
 
 // SetStatus reports the response's HTTP status in [Client.Guard]. The default is 200, or 500 after
 // a failure. A failure with a status below 400 is charged as one that had sent output.
-func (d *Decision) SetStatus(status int) { d.edit(func(r *report) { r.Status = status }) }
+func (d *Decision) SetStatus(status int) { d.edit(func(s *scope) { s.report.Status = status }) }
 
 // A report says how a request with a hold has ended.
 type report struct {
@@ -72,41 +70,53 @@ type report struct {
 	Values map[string]string `json:"values,omitempty"`
 }
 
-func (d *Decision) edit(change func(*report)) {
-	if d.hold != nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		change(&d.report)
+// edit changes every scope of the request. A decision from Authorize or from a test has none.
+func (d *Decision) edit(change func(*scope)) {
+	if d == nil || d.scope == nil {
+		return
+	}
+	var isLate bool
+	d.scope.each(func(s *scope) {
+		isLate = isLate || (s.settled || s.users == 0) && s.decision.hold != nil
+		change(s)
+	})
+	if isLate {
+		d.scope.client.nodes.onError(&Error{Status: http.StatusConflict, Code: "usage_too_late",
+			Message: "the request is already settled, so its later work has no slot and is not charged; " +
+				"call Decision.Keep before the response ends, or put Protect inside http.TimeoutHandler"})
 	}
 }
 
 // setEnd keeps the status and the values that the handler has reported itself.
-func (d *Decision) setEnd(end string, status int, header http.Header) {
-	d.edit(func(r *report) {
-		r.End, r.Status = end, cmp.Or(r.Status, status)
-		headers := joinHeaders(header)
-		for _, read := range d.hold.Reads {
-			// In lower case, http.TrailerPrefix is "trailer:".
-			_, name, _ := strings.Cut(read, ":")
-			if value := cmp.Or(r.Values[read], headers[read], headers[name]); value != "" {
-				r.Values[read] = shorten(value)
-			}
+func (s *scope) setEnd(end string, status int, header http.Header) {
+	if s.decision.hold == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &s.report
+	r.End, r.Status = end, cmp.Or(r.Status, status)
+	headers := joinHeaders(header)
+	for _, read := range s.decision.hold.Reads {
+		// In lower case, http.TrailerPrefix is "trailer:".
+		_, name, _ := strings.Cut(read, ":")
+		if value := cmp.Or(r.Values[read], headers[read], headers[name]); value != "" {
+			r.Values[read] = shorten(value)
 		}
-	})
-}
-
-// leave settles the request after its last user.
-func (d *Decision) leave() {
-	if d.users.Add(-1) == 0 {
-		d.settle()
 	}
 }
 
-func (d *Decision) settlement() call {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	body := d.report
-	body.Ticket, body.Values = d.hold.Ticket.Reveal(), maps.Clone(body.Values)
+func (s *scope) settlement() call {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.settled = true
+	body := s.report
+	if !s.hasWorked() {
+		body = report{End: "not_started"}
+	} else if s.decision.hold == nil {
+		return call{}
+	}
+	body.Ticket, body.Values = s.decision.ticket.Reveal(), maps.Clone(body.Values)
 	if body.Status < 100 || body.Status > 599 {
 		body.Status = 0 // net/http allows more than RFC 9110 §15
 	}

@@ -9,20 +9,18 @@ import (
 	"net/http"
 	"runtime"
 	"strconv"
-	"sync"
 	"time"
 )
 
 // endingWaitMax covers a settlement. A handler that runs on for longer still has its slot.
 const endingWaitMax = 250 * time.Millisecond
 
-// A responseWriter observes how the response to a request with a hold ends. It buffers nothing.
+// A responseWriter observes how the response to a request with a ticket ends. It buffers nothing.
 type responseWriter struct {
 	http.ResponseWriter
-	client   *Client
-	decision *Decision
-	request  *http.Request
-	caller   uint64
+	scope   *scope
+	request *http.Request
+	caller  uint64
 
 	status    int
 	unsent    int64  // the rest of the body in bytes; negative if unknown
@@ -30,6 +28,7 @@ type responseWriter struct {
 	broken    bool   // a write has failed
 	settled   func() // set once the client may have the whole response
 	hijacked  bool
+	dropConn  func() // ends the hijacked connection's use of the slots
 }
 
 // Unwrap is for [http.ResponseController].
@@ -60,6 +59,13 @@ func (w *responseWriter) FlushError() error {
 	return err
 }
 
+// CloseNotify is deprecated, but Gin's streams panic without it.
+func (w *responseWriter) CloseNotify() <-chan bool {
+	closed := make(chan bool, 1)
+	context.AfterFunc(w.request.Context(), func() { closed <- true })
+	return closed
+}
+
 func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffer, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err != nil {
@@ -67,12 +73,14 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	}
 	w.start(http.StatusSwitchingProtocols)
 	w.hijacked = true
+	if w.scope.decision.hold == nil {
+		return conn, buffer, nil
+	}
 	// WebSocket handlers often pass their connection to other goroutines.
-	d := w.decision
-	d.users.Add(1)
-	hijacked := &hijackedConn{conn, sync.OnceFunc(func() { go d.leave() })}
+	w.dropConn = w.scope.decision.Keep()
+	hijacked := &hijackedConn{conn, w.dropConn}
 	// The runtime closes a forgotten connection, whose slot would otherwise be renewed for ever.
-	runtime.SetFinalizer(hijacked, func(c *hijackedConn) { c.onClose() })
+	runtime.SetFinalizer(hijacked, func(c *hijackedConn) { go c.onClose() })
 	return hijacked, buffer, nil
 }
 
@@ -81,6 +89,7 @@ func (w *responseWriter) start(status int) {
 		return
 	}
 	w.status, w.unsent = status, -1
+	w.scope.respond(status, w.Header())
 	if status == http.StatusNoContent || status == http.StatusNotModified ||
 		w.request.Method == http.MethodHead {
 		w.unsent = 0
@@ -96,11 +105,11 @@ func (w *responseWriter) advance(count int) {
 	if w.unsent > 0 {
 		w.unsent = max(w.unsent-int64(count), 0)
 	}
-	if w.unsent == 0 && w.settled == nil && !hasLeft(w.request.Context()) {
+	if w.unsent == 0 && w.settled == nil && w.scope.decision.hold != nil && !hasLeft(w.request.Context()) {
 		ending, cancel := context.WithTimeout(context.Background(), endingWaitMax)
-		w.client.endings.Store(w.caller, ending)
+		w.scope.client.endings.Store(w.caller, ending)
 		w.settled = func() {
-			w.client.endings.CompareAndDelete(w.caller, ending)
+			w.scope.client.endings.CompareAndDelete(w.caller, ending)
 			cancel()
 		}
 	}
@@ -135,11 +144,12 @@ func (w *responseWriter) finish(returned bool) {
 	default:
 		w.status = cmp.Or(w.status, http.StatusOK)
 	}
-	w.decision.setEnd(end, w.status, w.Header())
-	if !returned {
-		w.decision.settle() // nobody may be left to close a hijacked connection
+	w.scope.respond(w.status, w.Header())
+	w.scope.setEnd(end, w.status, w.Header())
+	if !returned && w.dropConn != nil {
+		w.dropConn() // nobody may be left to close it
 	}
-	w.decision.leave()
+	w.scope.leave()
 }
 
 // hasTimedOut reports whether an enclosing http.TimeoutHandler has sent 503 instead of the response.
@@ -161,7 +171,7 @@ type hijackedConn struct {
 }
 
 func (c *hijackedConn) Close() error {
-	defer c.onClose()
+	defer func() { go c.onClose() }()
 	return c.Conn.Close()
 }
 

@@ -1,0 +1,103 @@
+package tollgate
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// A visit is a request as one middleware sees it.
+type visit struct {
+	request     Request
+	line        string // the method and target as sent, which tell a request from its subrequests
+	peer        string // the address before any Amend
+	isRewritten bool   // the request has the path that the application routes by
+}
+
+// decide asks Tollgate, unless an outer scope has asked the same.
+func (s *scope) decide() (*Decision, error) {
+	request := &s.visit.request
+	var counted string
+	for outer := s.outer; outer != nil; outer = outer.outer {
+		if !s.client.nodes.isSameTollgate(outer.client.nodes) {
+			continue
+		}
+		counted = outer.decision.counted + counted
+		earlier := outer.visit.request
+		if request.Route == outer.decision.Route {
+			earlier.Route = cmp.Or(request.Route, earlier.Route)
+		}
+		// An unnamed route may turn out to be the same one.
+		if request.Route == earlier.Route || request.Route == "" {
+			request.inherit(outer.visit)
+		}
+		if reflect.DeepEqual(*request, earlier) {
+			return s.reuse(outer.decision)
+		}
+	}
+	warnOfProxy(*request)
+	if ending, ok := s.client.endings.Load(callerOf(*request)); ok {
+		<-ending.(context.Context).Done()
+	}
+	d, err := s.admit(*request, counted)
+	if s.visit.isRewritten && d.Reason == "no_route" {
+		s.visit = s.outer.visit
+		return s.reuse(s.outer.decision)
+	}
+	if counted != "" && d.Statuses == nil {
+		d.Statuses = s.outer.decision.Statuses
+	}
+	if s.visit.isRewritten && d.Identity.Provider == "" {
+		d.Identity = s.outer.decision.Identity // a rewrite to an open route keeps the sender
+	}
+	return d, err
+}
+
+// reuse leaves the decision's ticket with its own scope.
+func (s *scope) reuse(earlier *Decision) (*Decision, error) {
+	d := *earlier
+	d.scope, d.hold, d.ticket, d.counted = s, nil, Secret{}, ""
+	s.decision = &d
+	return s.start()
+}
+
+// inherit takes the settings that only an outer middleware has.
+func (r *Request) inherit(outer *visit) {
+	if len(r.Values) == 0 {
+		r.Values = outer.request.Values
+	}
+	if r.IP == "" || r.IP == outer.peer {
+		r.IP = outer.request.IP
+	}
+	r.Certificate = cmp.Or(r.Certificate, outer.request.Certificate)
+	r.IncludeClaims = r.IncludeClaims || outer.request.IncludeClaims
+}
+
+func (n *nodes) isSameTollgate(other *nodes) bool {
+	isMissing := func(endpoint string) bool { return !slices.Contains(other.endpoints, endpoint) }
+	return n.token.Reveal() == other.token.Reveal() && len(n.endpoints) == len(other.endpoints) &&
+		!slices.ContainsFunc(n.endpoints, isMissing)
+}
+
+var warnedOfMount atomic.Bool
+
+// rewrittenPath returns the target that the application routes by, or "" if it has only decoded the
+// path or removed a prefix.
+func rewrittenPath(sent Request, routed *url.URL) string {
+	raw, _, _ := strings.Cut(sent.Path, "?")
+	decoded, _ := url.PathUnescape(raw)
+	switch {
+	case routed.Path == decoded, routed.Path == raw:
+	case !strings.HasSuffix(decoded, routed.Path):
+		return "/" + strings.TrimPrefix(routed.RequestURI(), "/")
+	case sent.Route == "" && !warnedOfMount.Swap(true):
+		slog.Warn("tollgate: the application removed a prefix from a path, but the whole path selects " +
+			"the route; pass Protect the route's name, or match the prefix in tollgate.yaml")
+	}
+	return ""
+}
