@@ -21,7 +21,10 @@ export default defineConfig(
     files: ["src/*.ts"],
     ignores: ["src/express*.ts"],
     rules: {
-      "no-restricted-imports": ["error", { patterns: [{ regex: "^[^.]" }] }],
+      "no-restricted-imports": [
+        "error",
+        { patterns: [{ regex: "^[^.]", allowTypeImports: true }] },
+      ],
       "no-restricted-globals": ["error", "Buffer", "process", "setImmediate"],
     },
   },

@@ -1,17 +1,20 @@
 // The decision client's public methods.
 
-import { errorReporter, type OnError } from "./errors.js";
+import { errorReporter, type OnError, TollgateError } from "./errors.js";
 import { Holds, toCount } from "./holds.js";
 import { decide, keep } from "./limits.js";
 import { Outbox } from "./outbox.js";
 import { wait } from "./runtime.js";
-import { Session } from "./session.js";
+import { Session, unavailable } from "./session.js";
 import { Transport } from "./transport.js";
 import type * as api from "./types.js";
 
 /** Outlasts an election, and fits into the grace period of a container. */
 const FLUSH_TIMEOUT_MS = 5000;
 const FLUSH_POLL_MS = 10;
+
+/** Clients with equal values are the same Tollgate. As a property, it would show the token. */
+export const clusters = new WeakMap<Tollgate, string>();
 
 /**
  * Authenticates and limits requests. Create one for each process.
@@ -24,6 +27,8 @@ export class Tollgate {
   readonly #outbox: Outbox;
   readonly #session: Session;
   readonly #holds: Holds;
+  readonly #queued = new Set<AbortController>();
+  #isClosed = false;
 
   /** Defaults: `TOLLGATE_URL` or else http://127.0.0.1:8080, `TOLLGATE_TOKEN`, and 2 seconds. */
   constructor(options: api.TollgateOptions = {}) {
@@ -31,6 +36,7 @@ export class Tollgate {
     this.#outbox = new Outbox(new Transport(options, "TOLLGATE"), this.reportError);
     this.#session = new Session(this.#outbox);
     this.#holds = new Holds(this.#outbox);
+    clusters.set(this, this.#outbox.transport.identify());
   }
 
   /** Verifies a request's credentials, and applies its route's policies and limits. */
@@ -59,19 +65,36 @@ export class Tollgate {
 
   /** `authorize` for middleware. An allowed request keeps its slots until you `settle` it. */
   async admit(request: api.AuthorizeRequest) {
-    const { decision, hold, delayMs } = await this.#session.authorize(request, true);
+    const { decision, hold, refundTicket, delayMs } = await this.#session.authorize(request, true);
     if (!decision.allowed) return decision;
-    const admission = this.#holds.open(decision, hold);
-    if (delayMs) await wait(delayMs, undefined, request.signal);
-    if (request.signal?.aborted) void admission.settle("not_started");
+    const admission = this.#holds.open(decision, hold, refundTicket);
+    if (delayMs && !this.#isClosed) {
+      const closing = new AbortController();
+      this.#queued.add(closing);
+      await wait(delayMs, undefined, request.signal, closing.signal);
+      this.#queued.delete(closing);
+    }
+    if (!request.signal?.aborted && !(delayMs && this.#isClosed)) return admission;
+    void admission.settle("not_started");
     request.signal?.throwIfAborted();
-    return admission;
+    const error = new TollgateError("closed", "refused a queued request after `close`");
+    this.reportError(error);
+    return unavailable(error);
   }
 
   /** Spends hits of all the limits, or of none. */
   async check(limits: api.Limit | readonly api.Limit[], options: api.CheckOptions = {}) {
-    const [result] = await decide(this.#outbox, "/v1/check", limits, options);
-    return result;
+    const attempt = this.#session.begin();
+    const key = `call:${attempt.session}:${attempt.sequence}:${attempt.oldest}`;
+    let mustAbandon = false;
+    const onDoubt = () => (mustAbandon = true);
+    try {
+      const [result] = await decide(this.#outbox, "/v1/check", limits, options, { key, onDoubt });
+      if (result.allowed) mustAbandon = false;
+      return result;
+    } finally {
+      this.#session.end(attempt, mustAbandon);
+    }
   }
 
   /**
@@ -108,8 +131,12 @@ export class Tollgate {
     return isIdle();
   }
 
-  /** Flushes, and settles the requests that still run after half the time. Call it before exit. */
+  /** Call it before exit. Refuses queued requests, and settles running ones after half the time. */
   async close(timeoutMs = FLUSH_TIMEOUT_MS): Promise<void> {
+    this.#isClosed = true;
+    for (const closing of this.#queued) closing.abort();
+    // Their middleware needs a turn to refund the outer decisions.
+    if (this.#queued.size > 0) await wait(0);
     await this.flush(timeoutMs / 2);
     this.#holds.cancelAll();
     if (!(await this.flush(timeoutMs / 2))) this.#outbox.close();

@@ -2,12 +2,21 @@
 
 import { once } from "node:events";
 import { type IncomingMessage, STATUS_CODES } from "node:http";
+import { unescape } from "node:querystring";
 import type { Duplex } from "node:stream";
 import type { NextFunction, Request, Response } from "express";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
 import { settleAtEnd, spy, toError } from "./express-end.js";
-import { admitIncoming, encodeHeaders, type RouteOptions } from "./middleware.js";
+import {
+  admitIncoming,
+  encodeHeaders,
+  type Layer,
+  READ_AHEAD_BYTES,
+  refund,
+  type RouteOptions,
+  withoutOrigin,
+} from "./middleware.js";
 import { joinHeaders } from "./session.js";
 import type { Admission } from "./types.js";
 
@@ -18,6 +27,8 @@ declare module "http" {
   }
 }
 
+const passed = new WeakMap<IncomingMessage, Layer[]>();
+
 /**
  * Lets only allowed requests pass, with their decision in `request.tollgate`. Slots are held until
  * both the response and the route's handlers have ended.
@@ -26,26 +37,41 @@ export function protect(tollgate: Tollgate, route: string | RouteOptions<[Reques
   const run = async (request: Request, response: Response, next: NextFunction) => {
     // A pipelined response never learns that its client has left, so it first waits for its turn.
     if (response.socket === null) await once(response, "socket");
-    if (response.destroyed || request.socket.destroyed) return;
+    if (response.writableEnded) return;
+    const layers = layersOf(request);
+    const start = layers.length;
     const left = new AbortController();
-    const leave = () => left.abort();
-    response.once("close", leave);
+    const leave = () => {
+      left.abort();
+      // Other middleware, such as an error handler, may have served the request.
+      const isServed = response.headersSent && response.statusCode < 400;
+      void refund(isServed ? layers.slice(start) : layers);
+    };
+    if (response.destroyed || request.socket.destroyed) {
+      leave();
+      return;
+    }
+    response.prependOnceListener("close", leave);
     const { hostname, headers } = request;
-    const decision = await admitIncoming(tollgate, route, [request], {
+    const decision = await admitIncoming(tollgate, route, [request], layers, {
       method: request.method,
       scheme: /^(https|wss)$/i.test(request.protocol) ? "https" : "http",
       // `hostname` follows "trust proxy", but lacks the port.
       host: headers.host?.startsWith(`${hostname}:`) ? headers.host : hostname,
       path: request.originalUrl,
+      rewritten: rewrittenPath(request),
       headers: allHeaders(request),
       ip: request.ip,
       signal: left.signal,
-    });
+    }).finally(readAhead(request));
     response.off("close", leave);
     // Other middleware, such as a timeout, may have responded meanwhile.
-    if (decision?.allowed && response.headersSent) await decision.settle("not_started");
-    if (!decision || response.headersSent) return;
-    if (decision.allowed && decision.held) void settleAtEnd(decision, request, response);
+    if (!decision || response.headersSent) {
+      leave();
+      return;
+    }
+    if (!decision.allowed) void refund(layers);
+    else if (decision.held) void settleAtEnd(decision, request, response);
     const { status, body } = decision.response;
     for (const line of encodeHeaders(decision.response.headers)) response.setHeader(...line);
     if (!decision.allowed) return response.status(status).end(Buffer.from(body));
@@ -69,9 +95,10 @@ export function protectUpgrade(
     // Node has removed its own listener, so a reset would end the process.
     socket.on("error", () => socket.destroy());
     const closed = new Promise((resolve) => socket.once("close", resolve));
+    const layers = layersOf(request);
     let decision, status: number | undefined;
     try {
-      decision = await admitIncoming(tollgate, route, [request], {
+      decision = await admitIncoming(tollgate, route, [request], layers, {
         method: request.method,
         scheme: "encrypted" in socket ? "https" : "http",
         host: request.headers.host,
@@ -79,8 +106,8 @@ export function protectUpgrade(
         headers: allHeaders(request),
         ip: request.socket.remoteAddress,
       });
-      if (decision && !decision.allowed) await refuse(socket, decision.response);
-      else if (!socket.readable) await decision?.settle("not_started");
+      if (!decision?.allowed || !socket.readable) void refund(layers);
+      if (decision && !decision.allowed) await refuse(socket, request.method, decision.response);
       if (!decision?.allowed || !socket.readable) return;
       // The handler may refuse the handshake, and only its status line shows that.
       for (const method of ["write", "end"] as const)
@@ -90,6 +117,7 @@ export function protectUpgrade(
       await decision.settle(status ? "complete" : "cancelled", { status });
     } catch (error) {
       if (decision?.allowed) void decision.settle("failed", { status, hasOutput: true });
+      else void refund(layers);
       const message = `closed a connection whose handler threw ${String(error)}`;
       tollgate.reportError(new TollgateError("upgrade_failed", message));
     } finally {
@@ -98,18 +126,48 @@ export function protectUpgrade(
   };
 }
 
-/** `headers` drops a second `Authorization`, but adapters for serverless platforms fill only it. */
-function allHeaders({ headers, headersDistinct }: IncomingMessage) {
-  // Earlier middleware may have replaced a header, and the handler reads the new value.
-  const repeated = Object.entries({ ...headersDistinct }).filter(
-    ([, lines]) => lines?.length !== 1,
-  );
-  return joinHeaders({ ...headersDistinct, ...headers, ...Object.fromEntries(repeated) });
+function layersOf(request: IncomingMessage): Layer[] {
+  const layers = passed.get(request) ?? [];
+  passed.set(request, layers);
+  return layers;
 }
 
-function refuse(socket: Duplex, { status, headers, body }: Admission["response"]) {
+/** Returns the target that Express routes by, if more than mounts and decoding have changed it. */
+function rewrittenPath({ originalUrl, baseUrl, url }: Request): string | undefined {
+  if (baseUrl + url === originalUrl) return undefined;
+  const pathOf = (target: string) => withoutOrigin(target).replace(/\?.*/s, "");
+  const sent = pathOf(originalUrl);
+  // A mount adds a slash if nothing else is left.
+  const isSlashAdded = baseUrl && pathOf(url) === "/" && !sent.endsWith("/");
+  const routed = baseUrl + withoutOrigin(url).slice(isSlashAdded ? 1 : 0);
+  if ([sent, unescape(sent)].includes(pathOf(routed))) return undefined;
+  return routed.replace(/[^!-~]+/g, encodeURI);
+}
+
+/** Lets the request buffer more of its body, until the returned function is called. */
+function readAhead(request: IncomingMessage) {
+  const { "content-length": length, "transfer-encoding": coding } = request.headers;
+  if (request.complete || request.httpVersionMajor !== 1 || !(length ?? coding)) return undefined;
+  const push = request.push.bind(request);
+  // Node pauses the socket when this returns false.
+  request.push = (...chunk) => push(...chunk) || request.readableLength <= READ_AHEAD_BYTES;
+  if (request.readableLength >= request.readableHighWaterMark) request.socket.resume();
+  return () => (request.push = push);
+}
+
+/** The headers as earlier middleware left them, with the lines that Node drops as duplicates. */
+function allHeaders({ headers, headersDistinct }: IncomingMessage) {
+  const dropped = Object.entries({ ...headersDistinct }).filter(
+    ([name, lines = []]) => lines.length > 1 && headers[name] === lines[0],
+  );
+  return joinHeaders({ ...headers, ...Object.fromEntries(dropped) });
+}
+
+function refuse(socket: Duplex, method: unknown, { status, headers, body }: Admission["response"]) {
   const all = { ...headers, connection: "close", "content-length": Buffer.byteLength(body) };
   const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
   const head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n${lines.join("")}\r\n`;
-  return new Promise<void>((resolve) => socket.end(head + body, resolve));
+  return new Promise<void>((resolve) =>
+    socket.end(method === "HEAD" ? head : head + body, resolve),
+  );
 }

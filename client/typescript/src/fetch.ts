@@ -1,9 +1,19 @@
 // A wrapper for handlers from `Request` to `Response`, as in Hono, Next.js, Deno and Bun.
 
 import type { Tollgate } from "./client.js";
-import { admitIncoming, encodeHeaders, layers, type RouteOptions, toValues } from "./middleware.js";
+import { TollgateError } from "./errors.js";
+import { beginCall, type Call, runCall } from "./fetch-calls.js";
+import {
+  admitIncoming,
+  encodeHeaders,
+  type Layer,
+  READ_AHEAD_BYTES,
+  refund,
+  type RouteOptions,
+  toValues,
+} from "./middleware.js";
 import { unref, wait } from "./runtime.js";
-import { joinHeaders } from "./session.js";
+import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
 import type { Admission, End } from "./types.js";
 
@@ -13,6 +23,10 @@ const CLIENT_LEFT = 499;
 const FIRST_READ_MS = 10_000;
 /** Some servers just stop reading if a client leaves. This is nginx's `send_timeout`. */
 const STALL_MS = 60_000;
+/** A server that took a large chunk at once could go on sending it after the slot is free. */
+const CHUNK_BYTES = 1 << 16;
+/** Most decisions come sooner, and need no copy of the body. */
+const READ_AHEAD_AFTER_MS = 20;
 
 /**
  * Runs `handler` only for allowed requests, and holds their slots until the response's body ends.
@@ -23,46 +37,96 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
   route: string | RouteOptions<[Req, ...never[]]>,
   handler: (request: Req, admission: Admission, ...rest: Rest) => Response | Promise<Response>,
 ): (request: Req, ...rest: Rest) => Promise<Response> {
-  return async (request, ...rest) => {
-    const outer = layers.get(request) ?? [];
-    const url = new URL(request.url);
+  const serve = async (call: Call, url: URL, request: Req, rest: Rest) => {
+    const { layers } = call;
+    const outer = [...layers];
+    const wantsUpgrade = /websocket/i.test(request.headers.get("upgrade") ?? "");
     // The options may declare other arguments of the platform than the handler does.
     const args: [Req, ...never[]] = [request, ...(rest as unknown[] as never[])];
-    const decision = await admitIncoming(tollgate, route, args, {
+    const decision = await admitIncoming(tollgate, route, args, layers, {
       method: request.method,
       scheme: url.protocol.slice(0, -1),
       // Next.js puts its own address into the URL.
       host: request.headers.get("host") ?? url.host,
       path: request.url,
       headers: joinHeaders(request.headers),
-      signal: request.signal,
-    });
+      signal: call.signal,
+    }).finally(readAhead(request));
     if (!decision) return new Response(null, { status: CLIENT_LEFT });
     const { status, body } = decision.response;
     const headers = encodeHeaders(decision.response.headers);
     if (!decision.allowed) return new Response(body || null, { status, headers });
+    const refundIfRefused = async (isSuccess: boolean) => {
+      if (call.isInnerRefused && !isSuccess) {
+        if (call.outer) call.outer.isInnerRefused = true;
+        await refund(layers.slice(outer.length));
+      } else for (const at of outer) at.hasWorked = true;
+    };
+    if (call.outer) call.outer.isInnerRefused = false;
     try {
-      let response = await handler(request, decision, ...rest);
-      // Platforms recognize a WebSocket by the very response.
-      if (response.status !== 101) response = withHeaders(response, headers);
+      let response = await runCall(call, request, () => handler(request, decision, ...rest));
+      await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
+      // Bun and Hono upgrade on the side, and ignore the response.
+      const isUpgrade = response.status === 101 || (wantsUpgrade && response.ok && !response.body);
+      if (isUpgrade && layers.some(losesSlot)) response = refuseUpgrade(tollgate, response);
+      // Neither a WebSocket's response nor `Response.error()` can be copied.
+      if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
       return decision.held ? await settleAfterBody(request, response, decision) : response;
     } catch (error) {
       // Frameworks send a thrown response, or the status of a thrown HTTP error.
       const status = isObject(error) ? Number(error.status ?? error.statusCode) : 500;
+      await refundIfRefused(status < 400);
       if (status < 500) await decision.settle("complete", { status });
       else if (request.signal.aborted) await decision.settle("cancelled");
       else await decision.settle("failed", { status });
       throw error instanceof Response ? withHeaders(error, headers) : error;
-    } finally {
-      // A later call with the same object is a new request.
-      layers.set(request, outer);
     }
+  };
+  return async (request, ...rest) => {
+    const url = new URL(request.url);
+    const call = beginCall(request, url, handler);
+    const served = serve(call, url, request, rest);
+    // A timeout between two wrappers ends the outer response early.
+    for (const at of call.outer?.layers ?? []) at.admission.keep(served);
+    return served;
   };
 }
 
-function withHeaders(response: Response, headers: [string, string][]): Response {
+/** Reads a copy of a waiting request's body, until the returned function is called. */
+function readAhead(request: Request) {
+  if (request.method === "GET" || request.method === "HEAD") return undefined;
+  let reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
+  const read = async () => {
+    reader = request.clone().body?.getReader();
+    for (let size = 0; reader && size <= READ_AHEAD_BYTES;)
+      size += (await reader.read()).value?.length ?? Infinity;
+  };
+  // A used body needs no reading, and a broken one also fails for its handler.
+  const timer = setTimeout(() => void read().catch(() => undefined), READ_AHEAD_AFTER_MS);
+  return () => {
+    clearTimeout(timer);
+    reader?.cancel().catch(() => undefined);
+  };
+}
+
+function losesSlot({ isKept, admission }: Layer): boolean {
+  return !isKept && admission.statuses.some(({ limit }) => limit?.algorithm === "concurrent");
+}
+
+function refuseUpgrade(tollgate: Tollgate, response: Response): Response {
+  const message = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
+  tollgate.reportError(new TollgateError("websocket_not_kept", message));
+  // Deno stops its whole server if it gets another response after an upgrade.
+  if (response.status !== 101 || "Deno" in globalThis) return response;
+  const refusal = errorResponse(500, "websocket_not_kept", message);
+  return new Response(refusal.body, refusal);
+}
+
+/** An inner denial's own headers stay, because they say when to try again. */
+function withHeaders(response: Response, headers: [string, string][], isDenial = false): Response {
   const addTo = (target: Response) => {
-    for (const [name, value] of headers) target.headers.set(name, value);
+    for (const [name, value] of headers)
+      if (!isDenial || !target.headers.has(name)) target.headers.set(name, value);
     return target;
   };
   try {
@@ -91,23 +155,27 @@ async function settleAfterBody(request: Request, response: Response, admission: 
   };
   const cancel = () => void finish("cancelled");
   if (!reader || request.method === "HEAD" || request.signal.aborted) {
-    await finish("complete");
+    await finish(status === 0 ? "failed" : "complete");
     return reader ? new Response(null, { status, statusText, headers }) : response;
   }
   request.signal.addEventListener("abort", cancel);
   stall = unref(setTimeout(() => void finish("failed"), FIRST_READ_MS));
+  const fail = async (error: unknown) => {
+    await finish("failed");
+    throw error;
+  };
+  let unsent: Uint8Array | undefined;
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>) => {
     clearTimeout(stall);
     // A body that was cut off must not look complete.
     if (ending && !request.signal.aborted) throw new Error("the response was unread for too long");
-    const { done, value } = await reader.read().catch(async (error: unknown) => {
-      await finish("failed");
-      throw error;
-    });
-    if (done) return finish("complete").then(() => controller.close());
+    const value = unsent ?? (await reader.read().catch(fail)).value;
+    if (value === undefined) return finish("complete").then(() => controller.close());
     sent.hasOutput ||= value.length > 0;
     stall = unref(setTimeout(cancel, STALL_MS));
-    controller.enqueue(value);
+    const isLarge = value instanceof Uint8Array && value.length > CHUNK_BYTES;
+    unsent = isLarge ? value.subarray(CHUNK_BYTES) : undefined;
+    controller.enqueue(isLarge ? value.subarray(0, CHUNK_BYTES) : value);
   };
   const stream = new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
   return new Response(stream, { status, statusText, headers });

@@ -19,10 +19,12 @@ const BATCH_MAX = 64;
 /** Keeps a settlement below the size of a call. */
 const TEXT_MAX = 4096;
 const USAGE = ["input", "output", "cache_read", "cache_write", "reasoning", "model"] as const;
-export const NOT_HELD = { held: false, report: () => undefined, settle: () => Promise.resolve() };
+const SETTLE = "/v1/authorize/settle";
+const NOT_HELD = { held: false, report: () => undefined, keep: () => undefined };
 
 export class Holds {
-  readonly #running = new Map<string, Admission["settle"]>();
+  /** For each hold, the function that settles it at once. */
+  readonly #running = new Map<string, () => Promise<void>>();
   #timer: ReturnType<typeof setInterval> | undefined;
 
   constructor(readonly outbox: Outbox) {}
@@ -32,18 +34,28 @@ export class Holds {
   }
 
   /** The admission leaves out what Tollgate would reject, because that would free nothing. */
-  open(decision: Allowed, hold: Hold | undefined): Admission {
-    if (!hold) return Object.assign(decision, NOT_HELD);
+  open(decision: Allowed, hold: Hold | undefined, refundTicket: unknown): Admission {
+    if (!hold) {
+      const settle: Admission["settle"] = async (end) => {
+        const body = { ticket: refundTicket, end };
+        refundTicket = undefined;
+        if (body.ticket && end === "not_started") await this.outbox.send({ path: SETTLE, body });
+      };
+      return Object.assign(decision, NOT_HELD, { settle });
+    }
     if (this.size === 0) this.#timer = unref(setInterval(() => this.#renew(), RENEW_INTERVAL_MS));
     const { onError } = this.outbox;
     const body: Json & { usage?: Json; values?: Json } = { ticket: hold.ticket };
     let settlement: Promise<void> | undefined;
+    let kept = 0;
 
+    const isLate = () => {
+      const message = "the request is settled; pass its work to `keep` before the response ends";
+      if (settlement) onError(new TollgateError("usage_too_late", message));
+      return settlement !== undefined;
+    };
     const report: Admission["report"] = ({ usage, values, status }) => {
-      if (settlement) {
-        onError(new TollgateError("late_report", "ignored a report; its request has ended"));
-        return;
-      }
+      if (isLate()) return;
       for (const name of USAGE) {
         const value = usage?.[name];
         if (value == null) continue;
@@ -54,23 +66,35 @@ export class Holds {
         if (values?.[name] != null) (body.values ??= {})[name] = toText(values[name]);
       if (/^[1-5]\d\d$/.test(String(status))) body.status = Number(status);
     };
-    const settle: Admission["settle"] = (end, response = {}) => {
-      if (settlement) return settlement;
+    const send = () => {
       this.#stop(hold.id);
+      body.end ??= "cancelled";
+      return (settlement ??= this.outbox.send({ path: SETTLE, body }));
+    };
+    const keep: Admission["keep"] = (work) => {
+      if (typeof work === "function")
+        throw new TypeError("`keep` takes a promise; call the function");
+      if (isLate()) return;
+      kept++;
+      const release = () => (--kept === 0 && body.end ? send() : undefined);
+      void Promise.resolve(work).then(release, release);
+    };
+    const settle: Admission["settle"] = async (end, response = {}) => {
+      if (body.end) return settlement;
+      body.end = end;
       // What the handler has reported comes before what its response shows.
       const { status = response.status, values } = body as typeof response;
       report({ status, values: { ...response.values, ...values } });
       // With a status below 400, Tollgate would charge the failure for its output.
       if (end === "failed" && !response.hasOutput && Number(status) < 400) delete body.status;
-      settlement = this.outbox.send({ path: "/v1/authorize/settle", body: { ...body, end } });
-      return settlement;
+      if (kept === 0) await send();
     };
-    this.#running.set(hold.id, settle);
-    return { ...decision, held: true, report, settle };
+    this.#running.set(hold.id, send);
+    return { ...decision, held: true, report, keep, settle };
   }
 
   cancelAll(): void {
-    for (const settle of this.#running.values()) void settle("cancelled");
+    for (const send of this.#running.values()) void send();
   }
 
   #renew(): void {

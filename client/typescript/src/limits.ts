@@ -19,6 +19,7 @@ export async function decide(
   path: "/v1/check" | "/v1/reserve",
   named: Limit | readonly Limit[],
   options: CheckOptions,
+  { key = crypto.randomUUID(), ...call }: { key?: string; onDoubt?: () => void } = {},
 ): Promise<Checked> {
   // Copies, because all attempts must be identical.
   const limits = [named].flat().map((limit) => ({ ...limit, values: { ...limit.values } }));
@@ -27,9 +28,10 @@ export async function decide(
     if (!Number.isInteger(hits)) throw new TypeError(`hits is ${hits}; give a whole number`);
   const isSingle = limits.length === 1 && limits[0]?.hits === undefined;
   const subject = isSingle ? { limit: limits[0] } : { limits };
-  const body = { subject, hits: options.hits, idempotency_key: crypto.randomUUID() };
+  const body = { subject, hits: options.hits, idempotency_key: key };
   const deadline = performance.now() + Math.min(transport.timeoutMs, IDEMPOTENCY_MS);
-  const checked = await transport.call(path, body, { read, deadline, signal: options.signal });
+  const { signal } = options;
+  const checked = await transport.call(path, body, { ...call, read, deadline, signal });
   if (checked instanceof RejectedError) throw checked;
   if (!(checked instanceof TollgateError)) return checked;
   onError(checked);

@@ -1,8 +1,7 @@
 // The steps that the middleware of every framework takes before a handler.
 
-import type { Tollgate } from "./client.js";
+import { clusters, type Tollgate } from "./client.js";
 import { RejectedError, TollgateError } from "./errors.js";
-import { NOT_HELD } from "./holds.js";
 import { joinHeaders, unavailable } from "./session.js";
 import type { Admission, AuthorizeRequest, HeadersLike, Optional } from "./types.js";
 
@@ -20,39 +19,76 @@ export type RouteOptions<Args extends unknown[]> = Optional<{
 
 /** A request as a server has it: each character of a header is one byte. */
 type Incoming = AuthorizeRequest & { headers: Record<string, string>; path: string };
-type Layer = Incoming & { tollgate: Tollgate; admission: Admission };
 
+/** An allowed decision on a running request. */
+export interface Layer {
+  cluster: unknown;
+  request: Incoming;
+  admission: Admission;
+  /** Whether a handler is known to have worked, so that a later denial refunds nothing. */
+  hasWorked?: boolean;
+  isKept?: boolean;
+  isRefunded?: boolean;
+}
+
+/** A server notices that a waiting client has left only after the bytes that it has sent. */
+export const READ_AHEAD_BYTES = 1 << 20;
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd]..:)/;
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const warned = new WeakSet<Tollgate>();
-/** The middleware that each running request has passed, from the outside in. */
-export const layers = new WeakMap<object, Layer[]>();
 
-/** Returns undefined if the client has left. */
-export async function admitIncoming<Args extends [object, ...unknown[]]>(
+/**
+ * Decides on the path as sent, and on the `rewritten` one. Adds the new decisions to the request's
+ * `layers`, and the result settles only those. Returns undefined if the client has left.
+ */
+export async function admitIncoming<Args extends unknown[]>(
   tollgate: Tollgate,
   options: string | RouteOptions<Args>,
   args: Args,
-  request: Incoming,
+  layers: Layer[],
+  { rewritten, ...request }: Incoming & Optional<{ rewritten: string }>,
 ) {
   const { route, claims, ip, values } = typeof options === "string" ? { route: options } : options;
+  const cluster = clusters.get(tollgate) ?? tollgate;
+  const isSameRoute = (at: Layer) =>
+    at.cluster === cluster && route === (route ? at.admission.route : at.request.route);
+  const outer = layers.filter(isSameRoute).at(-1)?.request;
   Object.assign(request, { route, claims, values: await values?.(...args) });
-  // Parsing a whole URL would resolve its dot segments, which Tollgate must see.
-  request.path = decodeBytes(request.path.replace(/^https?:\/\/[^/?#\\]*\/?/i, "/"));
-  request.ip = parseIp((ip ? ip(...args) : request.ip) ?? "");
+  if (outer?.values) request.values = { ...outer.values, ...request.values };
+  request.path = decodeBytes(withoutOrigin(request.path));
+  request.ip = parseIp((ip ? ip(...args) : (outer?.ip ?? request.ip)) ?? "") ?? outer?.ip;
   const { headers } = request;
   for (const [name, value] of Object.entries(headers)) headers[name] = decodeBytes(value);
   if (!ip) warnOfProxy(tollgate, request);
+
+  const decide = async (request: Incoming) => {
+    const same = layers.find((at) => isSameRoute(at) && covers(at.request, request));
+    if (same) return same.admission;
+    const marks = layers.map((at) => (at.cluster === cluster ? at.admission.counted : ""));
+    const admission = await tollgate.admit({ ...request, counted: marks.join("") || undefined });
+    if (admission.allowed) layers.push({ cluster, request, admission });
+    return admission;
+  };
   try {
-    const outer = layers.get(args[0]) ?? [];
-    const admission = reuse(outer, tollgate, request) ?? (await tollgate.admit(request));
-    if (!admission.allowed) return admission;
-    const all = [...outer, { ...request, tollgate, admission }];
-    layers.set(args[0], all);
-    const report: Admission["report"] = (cost) => all.forEach((at) => at.admission.report(cost));
-    return { ...admission, report };
+    request.signal?.throwIfAborted();
+    const start = layers.length;
+    let decision = await decide(request);
+    if (!decision.allowed) return decision;
+    const second = rewritten ? await decide({ ...request, path: rewritten }) : undefined;
+    if (second?.allowed) {
+      const headers = { ...decision.response.headers, ...second.response.headers };
+      const statuses = [...decision.statuses, ...second.statuses];
+      const { identity } = second.identity.anonymous ? decision : second;
+      decision = { ...second, identity, statuses, response: { ...second.response, headers } };
+    } else if (second && !("reason" in second && second.reason === "no_route")) return second;
+    // Outer middleware may have given up on the request while it waited.
+    if (layers.some((at) => at.isRefunded)) {
+      await refund(layers.slice(start));
+      return undefined;
+    }
+    return combine(decision, layers, layers.slice(start));
   } catch (error) {
     if (request.signal?.aborted) return undefined;
     if (!(error instanceof RejectedError)) throw error;
@@ -62,21 +98,41 @@ export async function admitIncoming<Args extends [object, ...unknown[]]>(
   }
 }
 
-/** A route that is applied twice counts once, and its outer middleware settles it. */
-function reuse(outer: Layer[], tollgate: Tollgate, { route, claims, values, headers }: Incoming) {
-  const same = outer.find(
-    (at) =>
-      at.tollgate === tollgate &&
-      route === (route ? at.admission.route : at.route) &&
-      ["authorization", "x-api-key"].every((name) => at.headers[name] === headers[name]),
-  );
-  if (!same) return undefined;
-  const hasValues = Object.entries(values ?? {}).every(
-    ([key, text]) => same.values?.[key] === text,
-  );
-  if (hasValues && (same.claims || !claims)) return { ...same.admission, ...NOT_HELD };
-  const message = "a route is applied twice; give its values and claims to the outer `protect`";
-  throw new RejectedError("route_repeated", message, 400);
+/** Whether a route's decision on `outer` also answers `inner`. */
+function covers(outer: Incoming, inner: Incoming): boolean {
+  const describe = ({ method, scheme, host, path, ip, headers, values }: Incoming) =>
+    JSON.stringify([method, scheme, host, path, ip, headers, values]);
+  return describe(outer) === describe(inner) && (outer.claims === true || !inner.claims);
+}
+
+function combine(decision: Admission, all: Layer[], own: Layer[]): Admission {
+  return {
+    ...decision,
+    held: own.some((at) => at.admission.held),
+    report(cost) {
+      for (const at of all) at.admission.report(cost);
+      for (const at of all) at.hasWorked = true;
+    },
+    keep(work) {
+      for (const at of all) at.admission.keep(work);
+      for (const at of all) at.isKept = at.hasWorked = true;
+    },
+    async settle(end, response) {
+      await Promise.all(own.map((at) => at.admission.settle(end, response)));
+    },
+  };
+}
+
+/** Ends the decisions on a request whose handler never ran. */
+export async function refund(layers: Layer[]): Promise<void> {
+  const unused = layers.filter((at) => !at.hasWorked);
+  for (const at of unused) at.isRefunded = true;
+  await Promise.all(unused.map((at) => at.admission.settle("not_started")));
+}
+
+/** Parsing a whole URL would resolve its dot segments, which Tollgate must see. */
+export function withoutOrigin(target: string): string {
+  return target.replace(/^https?:\/\/[^/?#\\]*\/?/i, "/");
 }
 
 /** Returns headers as the bytes that servers expect, one in each character. */

@@ -13,18 +13,18 @@ export function unref<Timer extends number | { unref(): unknown }>(timer: Timer)
   return timer;
 }
 
-/** Settles as `work` does, or with undefined after `ms` or as soon as the signal aborts. */
-export function wait<T>(ms: number, work?: Promise<T>, signal?: AbortSignal) {
+/** Settles as `work` does, or with undefined after `ms` or as soon as a signal aborts. */
+export function wait<T>(ms: number, work?: Promise<T>, ...signals: (AbortSignal | undefined)[]) {
   return new Promise<T | undefined>((resolve, reject) => {
     const stop = () => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", stop);
+      for (const signal of signals) signal?.removeEventListener("abort", stop);
       resolve(undefined);
     };
     const timer = setTimeout(stop, Math.max(0, Math.ceil(ms)));
     if (work && ms >= LAST_RESORT_MS) unref(timer);
-    signal?.addEventListener("abort", stop);
-    if (signal?.aborted) stop();
+    for (const signal of signals) signal?.addEventListener("abort", stop);
+    if (signals.some((signal) => signal?.aborted)) stop();
     void work?.then(resolve, reject).then(stop);
   });
 }

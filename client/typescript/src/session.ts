@@ -1,4 +1,4 @@
-// The call `authorize`. It is numbered, so that retries count once and failed calls leave the bill.
+// Numbered calls, whose retries count once and whose failures leave the bill, and `authorize`.
 
 import { RejectedError, TollgateError, UnavailableError } from "./errors.js";
 import type { Hold } from "./holds.js";
@@ -9,6 +9,7 @@ import type { AuthorizeRequest, Decision, HeadersLike, Unavailable } from "./typ
 interface Verdict {
   decision: Decision;
   hold?: Hold | undefined;
+  refundTicket?: unknown;
   delayMs?: number;
 }
 
@@ -24,13 +25,23 @@ export class Session {
     return this.#open.size;
   }
 
+  /** Numbers a call, which must then `end`. */
+  begin() {
+    const sequence = ++this.#sequence;
+    const [oldest = sequence] = this.#open.add(sequence);
+    return { session: (this.#id ??= crypto.randomUUID()), sequence, oldest, is_retry: false };
+  }
+
+  end({ sequence }: { sequence: number }, mustAbandon = false): void {
+    const onEnd = () => this.#open.delete(sequence);
+    const body = { session: this.#id, sequences: [sequence] };
+    if (mustAbandon) this.outbox.enqueue({ path: "/v1/authorize/abandon", body, onEnd });
+    else onEnd();
+  }
+
   async authorize(request: AuthorizeRequest, canHold: boolean): Promise<Verdict> {
     const { transport, onError } = this.outbox;
     const deadline = performance.now() + transport.timeoutMs;
-    const session = (this.#id ??= crypto.randomUUID());
-    const sequence = ++this.#sequence;
-    const [oldest = sequence] = this.#open;
-    const attempt = { session, sequence, oldest, is_retry: false };
     const { signal, claims, headers = {}, values, ...line } = request;
     // Copies, because all attempts must be identical.
     const body = Object.assign(line, {
@@ -39,8 +50,9 @@ export class Session {
       can_hold: canHold,
       can_wait: canHold,
       include_claims: claims,
-      attempt,
+      attempt: this.begin(),
     });
+    const { attempt } = body;
     const seen: { inDoubt?: boolean; verdict?: Verdict } = {};
     const onDoubt = () => (seen.inDoubt = attempt.is_retry = true);
     const read = (json: Json, { status }: Response) => {
@@ -51,7 +63,6 @@ export class Session {
       attempt.is_retry = true;
       return json.retryable && "cause" in verdict.decision ? verdict.decision.cause : verdict;
     };
-    this.#open.add(sequence);
     try {
       if (canHold) await this.outbox.settled();
       const call = { read, onDoubt, deadline, signal };
@@ -63,18 +74,20 @@ export class Session {
       if ("cause" in result.decision) onError(result.decision.cause);
       return result;
     } finally {
-      const onEnd = () => this.#open.delete(sequence);
-      if (seen.inDoubt && !seen.verdict?.decision.allowed) {
-        const body = { session, sequences: [sequence] };
-        this.outbox.enqueue({ path: "/v1/authorize/abandon", body, onEnd });
-      } else onEnd();
+      this.end(attempt, seen.inDoubt && !seen.verdict?.decision.allowed);
     }
   }
 }
 
 /** Only a well-formed `allowed` allows. */
 function readVerdict(json: Json): Verdict | undefined {
-  const { verdict: outcome, hold, delay_seconds = 0, ...fields } = json;
+  const {
+    verdict: outcome,
+    hold,
+    refund_ticket: refundTicket,
+    delay_seconds = 0,
+    ...fields
+  } = json;
   const { identity, reason, response } = fields;
   if (!isObject(response) || !isObject(response.headers) || !response.status) return undefined;
   const allowed = outcome === "allowed";
@@ -84,7 +97,7 @@ function readVerdict(json: Json): Verdict | undefined {
     decision.cause = new UnavailableError(code, "Tollgate cannot decide; check `tollgate status`");
   } else if (allowed ? !isObject(identity) : outcome !== "denied") return undefined;
   if (hold && !(isObject(hold) && hold.id && hold.ticket)) return undefined;
-  return { decision, hold: hold as Hold, delayMs: Number(delay_seconds) * 1000 };
+  return { decision, hold: hold as Hold, refundTicket, delayMs: Number(delay_seconds) * 1000 };
 }
 
 export function unavailable({ code, message }: TollgateError): Unavailable {

@@ -57,6 +57,11 @@ export class Transport {
       throw new TypeError("the token has a space or another invalid character; give it alone");
   }
 
+  /** Equal for transports with the same nodes and token. It is secret. */
+  identify(): string {
+    return [this.#token, ...[...this.#endpoints].sort()].join(" ");
+  }
+
   /** Returns failures as values, and throws the signal's reason. Each attempt encodes `body`. */
   async call<T>(path: string, body: object | null, call: Call<T>): Promise<T | TollgateError> {
     const { signal, deadline = performance.now() + this.timeoutMs } = call;

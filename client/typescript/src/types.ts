@@ -41,6 +41,8 @@ export type AuthorizeRequest = Optional<{
   values: Record<string, string>;
   /** Whether to return `identity.claims`. */
   claims: boolean;
+  /** The `counted` of this request's earlier admissions, joined. Their limits count it once. */
+  counted: string;
   /** Cancels the call, which then rejects with the signal's reason. */
   signal: AbortSignal;
 }>;
@@ -64,7 +66,7 @@ export interface Identity {
 export interface LimitStatus {
   verdict: "allowed" | "denied";
   /** Absent if the quota is unlimited. */
-  limit?: { name: string; limit: number; window_seconds?: number };
+  limit?: { name: string; limit: number; window_seconds?: number; algorithm?: string };
   remaining: number;
   reset_after_seconds?: number;
 }
@@ -99,7 +101,7 @@ interface Result<Outcome, IsAllowed> {
   response: { status: number; headers: Record<string, string>; body: string };
 }
 
-export type Allowed = Result<"allowed", true> & { identity: Identity };
+export type Allowed = Result<"allowed", true> & { identity: Identity; counted?: string };
 /** `reason` is a code such as `expired_key`. It is for your logs, not for your client. */
 export type Denied = Result<"denied", false> & { reason?: string };
 export type Unavailable = Result<"unavailable", false> & { cause: UnavailableError };
@@ -113,7 +115,9 @@ export type Decision = Allowed | Denied | Unavailable;
 export interface Admission extends Allowed {
   /** Records what the request cost. A later value replaces an earlier one of the same name. */
   report: (report: Report) => void;
-  /** Whether the request holds slots or estimates. If not, `settle` does nothing. */
+  /** Postpones the settlement until `work` has resolved or rejected. */
+  keep: (work: PromiseLike<unknown>) => void;
+  /** Whether the request holds slots or estimates. If not, only `not_started` needs a `settle`. */
   held: boolean;
   /**
    * Frees the slots and charges the costs; scopes and middleware do it for you. The first call

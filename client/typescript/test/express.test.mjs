@@ -7,7 +7,7 @@ import { describe, test } from "node:test";
 import express5 from "express";
 import express4 from "express4";
 import { protect, protectUpgrade } from "tollgate-client/express";
-import { ALLOWED, DENIED, fail, HELD, listen, setup, until } from "./mock.mjs";
+import { ALLOWED, billed, DENIED, fail, HELD, listen, setup, until } from "./mock.mjs";
 
 const GET = "GET / HTTP/1.1\r\nHost: shop\r\n\r\n";
 
@@ -66,6 +66,60 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
       const change = (req, _, next) => next(void (req.headers["x-api-key"] = "other"));
       const { url } = await serve(t, protect(tollgate), change, protect(tollgate), fail);
       assert.equal((await fetch(url, { headers: { "x-api-key": "own" } })).status, 429);
+    });
+
+    test("headers are judged as the application left them", async (t) => {
+      const { tollgate, first } = await setup(t, { authorize: DENIED });
+      const change = (req, _, next) => {
+        req.headers.tenant = "own";
+        delete req.headers.internal;
+        next();
+      };
+      const { server } = await serve(t, change, protect(tollgate));
+      await text(send(server, "GET / HTTP/1.0\r\nTenant: a\r\nTenant: b\r\nInternal: 1\r\n\r\n"));
+      assert.deepEqual((await first("authorize")).headers, { tenant: "own" });
+    });
+
+    test("a rewritten path must also be allowed", async (t) => {
+      const rewrite = (req, _, next) =>
+        next(void (req.url = decodeURI(req.url).replace("/en", "")));
+      for (const [path, second, status] of [
+        ["/v1/en/admin", DENIED, 429],
+        ["/v1/en/admin", ALLOWED, 200],
+        ["/v1/en/admin", { ...DENIED, reason: "no_route" }, 200],
+        ["/v1?q", undefined, 200],
+        ["/v1/%61", undefined, 200],
+      ]) {
+        const authorize = (count) => (count === 1 ? billed(1) : second);
+        const { tollgate, calls } = await setup(t, { authorize });
+        const { url } = await serve(t, "/v1", rewrite, protect(tollgate), (_, res) => res.end());
+        assert.equal((await fetch(url + path)).status, status);
+        await tollgate.flush();
+        const asked = calls("authorize")
+          .slice(1)
+          .flatMap((call) => [call.path, call.counted]);
+        assert.deepEqual(asked, second ? ["/v1/admin", "c1"] : []);
+        assert.equal(calls("settle").length, status === 200 ? 0 : 1);
+      }
+    });
+
+    test("an inner error refunds the outer route", async (t) => {
+      const { tollgate, first } = await setup(t, { authorize: HELD });
+      const { url } = await serve(t, protect(tollgate, "api"), protect(tollgate, { values: fail }));
+      await fetch(url);
+      assert.equal((await first("settle")).end, "not_started");
+    });
+
+    test("a queued upload whose client left costs nothing", async (t) => {
+      const authorize = (count) => (count === 1 ? billed(1) : { ...HELD, delay_seconds: 600 });
+      const { tollgate, calls } = await setup(t, { authorize });
+      const renewal = t.mock.method(globalThis, "setInterval");
+      const { server } = await serve(t, protect(tollgate, "api"), protect(tollgate, "slow"), fail);
+      renewal.mock.resetCalls();
+      const socket = send(server, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 200000\r\n\r\n");
+      await until(() => renewal.mock.callCount());
+      socket.end("x".repeat(200_000));
+      await until(() => calls("settle").filter(({ end }) => end === "not_started").length === 2);
     });
 
     test("a recovered error costs its status", async (t) => {
@@ -214,7 +268,7 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
 test("WebSocket handshakes are protected", async (t) => {
   let status;
   const { tollgate, calls } = await setup(t, {
-    authorize: (count) => (count === 1 ? DENIED : HELD),
+    authorize: (count) => (count <= 2 ? DENIED : HELD),
   });
   const { server } = await listen(t);
   server.on(
@@ -225,6 +279,7 @@ test("WebSocket handshakes are protected", async (t) => {
   );
   const upgrade = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
   assert.match(await text(send(server, upgrade)), /^HTTP\/1.1 429.*später$/s);
+  assert.match(await text(send(server, upgrade.replace("GET", "HEAD"))), /\r\n\r\n$/);
   for (status of [101, 400]) {
     assert.match(await text(send(server, upgrade)), /acme$/);
     assert.equal((await until(() => calls("settle").pop())).status, status);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { protect } from "tollgate-client/fetch";
-import { ALLOWED, DENIED, fail, HELD, setup } from "./mock.mjs";
+import { ALLOWED, DENIED, fail, HELD, setup, until } from "./mock.mjs";
 
 const request = (init) => new Request("https://shop.invalid/a%2Fb?q=1", init);
 
@@ -90,7 +90,7 @@ test("a repeated route counts once for each call", async (t) => {
   const same = request();
   assert.equal((await twice("api")(same)).status, 200);
   await (await twice({ route: "api", values: () => ({ "context:a": "1" }) })(same)).text();
-  assert.deepEqual([calls("authorize").length, errors], [2, ["route_repeated"]]);
+  assert.deepEqual([calls("authorize").length, errors], [3, []]);
 });
 
 test("an unread body is cut off", async (t) => {
@@ -126,4 +126,60 @@ test("a stream reports after its handler returns", async (t) => {
   );
   await (await handler(request())).body.cancel();
   assert.deepEqual((await first("settle")).usage, { input: 3 });
+});
+
+test("a large chunk is cut off with its slot", async (t) => {
+  const { tollgate } = await setup(t, {}, { fetch: async () => Response.json(HELD) });
+  const bytes = new Uint8Array(200_000).map((_, index) => index % 251);
+  const handler = protect(tollgate, "api", () => new Response(bytes));
+  assert.deepEqual(new Uint8Array(await (await handler(request())).arrayBuffer()), bytes);
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const reader = (await handler(request())).body.getReader();
+  assert.equal((await reader.read()).value.length, 1 << 16);
+  t.mock.timers.tick(60_000);
+  await assert.rejects(reader.read(), /unread/);
+  await new Promise(setImmediate);
+  t.mock.timers.reset();
+});
+
+test("a network error passes, and settles as failed", async (t) => {
+  const { tollgate, first } = await setup(t, { authorize: HELD });
+  assert.equal((await protect(tollgate, "api", () => Response.error())(request())).type, "error");
+  assert.equal((await first("settle")).end, "failed");
+});
+
+test("a waiting upload is read ahead, and stays whole", async (t) => {
+  let chunks = 0;
+  const authorize = () => until(() => chunks > 16 && ALLOWED);
+  const { tollgate } = await setup(t, { authorize });
+  const pull = (body) => (++chunks > 64 ? body.close() : body.enqueue(new Uint8Array(1 << 16)));
+  const handler = protect(tollgate, "api", async (upload) => {
+    assert.ok(chunks < 24);
+    return Response.json((await upload.blob()).size);
+  });
+  const upload = request({ method: "POST", body: new ReadableStream({ pull }), duplex: "half" });
+  assert.equal(await (await handler(upload)).json(), 64 << 16);
+});
+
+test("a WebSocket keeps its slot, or is refused", async (t) => {
+  const statuses = [{ limit: { algorithm: "concurrent" } }];
+  const { tollgate, calls, errors } = await setup(t, { authorize: { ...HELD, statuses } });
+  const upgrade = () => Object.defineProperty(new Response(), "status", { value: 101 });
+  let close, admission;
+  const kept = protect(tollgate, "api", (_, decision) => {
+    admission = decision;
+    admission.keep(new Promise((resolve) => (close = resolve)));
+    return upgrade();
+  });
+  assert.equal((await kept(request())).status, 101);
+  admission.report({ usage: { input: 3 } });
+  close();
+  await tollgate.flush();
+  assert.deepEqual([calls("settle")[0].usage, errors], [{ input: 3 }, []]);
+  admission.report({ usage: { input: 4 } });
+  assert.equal((await protect(tollgate, "api", upgrade)(request())).status, 500);
+  assert.deepEqual(errors, ["usage_too_late", "websocket_not_kept"]);
+  globalThis.Deno = {};
+  t.after(() => delete globalThis.Deno);
+  assert.equal((await protect(tollgate, "api", upgrade)(request())).status, 101);
 });

@@ -79,3 +79,13 @@ test("half a surrogate pair is replaced", async (t) => {
   await tollgate.check({ ...DAILY, values: { user: "\ud800 \\ud800 \u{10000}" } });
   assert.equal((await first("check")).subject.limit.values.user, "\ufffd \\ud800 \u{10000}");
 });
+
+test("a doubtful check is abandoned unless its caller proceeds", async (t) => {
+  const replies = [OUTAGE, CHECKED, OUTAGE, [429, { ...CHECKED, verdict: "denied" }]];
+  const check = () => replies.shift() ?? OUTAGE;
+  const { tollgate, calls } = await setup(t, { check }, { timeoutMs: 500 });
+  for (const failOpen of [false, true, true, false]) await tollgate.check(DAILY, { failOpen });
+  await tollgate.flush();
+  assert.deepEqual(new Set(calls("abandon").flatMap((call) => call.sequences)), new Set([2, 4]));
+  assert.equal(calls("check")[0].idempotency_key, `call:${calls("abandon")[0].session}:1:1`);
+});

@@ -16,6 +16,7 @@ export const HELD = {
   ...ALLOWED,
   hold: { id: "h1", ticket: "secret-ticket", reads: ["header:x-cost", "trailer:x-late"] },
 };
+export const billed = (count) => ({ ...ALLOWED, counted: `c${count}`, refund_ticket: `r${count}` });
 export const DENIED = {
   verdict: "denied",
   statuses: [],
