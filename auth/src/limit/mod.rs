@@ -145,6 +145,17 @@ impl RouteLimit {
         std::iter::once(Entry { key: NAMED_KEY, value: self.stored_name() }).chain(by)
     }
 
+    /// Whether the limit counts by a path parameter, and the path is none of its route's.
+    pub fn is_for_other_paths(&self, input: &LimitInput<'_>) -> bool {
+        self.by.iter().any(|(_, by)| {
+            let (LimitAttribute::Value(source), Some(path)) = (by, input.path()) else {
+                return false;
+            };
+            matches!(&source.location, Location::Capture { patterns, .. }
+                if !patterns.iter().any(|it| it.matches(path.matched())))
+        })
+    }
+
     /// The name that the limit has in counters, holds and records: its oldest.
     #[inline]
     pub fn stored_name(&self) -> &Arc<str> {

@@ -239,6 +239,9 @@ pub struct ReadRecordsResponse {
     /// The voting members of the cluster; 0 outside a cluster.
     #[prost(uint32, tag = "12")]
     pub voters: u32,
+    /// Whether a request is refunded only once by all its receipts and its bill. Older nodes omit it.
+    #[prost(bool, optional, tag = "13")]
+    pub refunds_once: ::core::option::Option<bool>,
 }
 /// Nanoseconds since the UNIX epoch. The two differ while no majority of the members' clocks agrees.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -126,6 +126,8 @@ pub struct CheckRequest {
     pub hits: ::core::option::Option<u64>,
     /// 1 to 128 printable ASCII characters, unique for each operation. A request repeated with the
     /// same key within 10 seconds is counted once and gets the same response.
+    /// A key of the form `call:SESSION:SEQUENCE:OLDEST`, with the parts of an Attempt, also lets
+    /// Authorization.Abandon refund the billed hits.
     #[prost(string, tag = "3")]
     pub idempotency_key: ::prost::alloc::string::String,
     /// How long the caller waits for the response, measured from when the node receives the request.
@@ -1450,6 +1452,10 @@ pub struct AuthorizeRequest {
     /// Makes retries count once, and lets the caller abandon the call.
     #[prost(message, optional, tag = "13")]
     pub attempt: ::core::option::Option<Attempt>,
+    /// The `counted` of this request's earlier decisions, concatenated. A limit that has counted the
+    /// request charges only what this route costs more.
+    #[prost(string, tag = "14")]
+    pub counted: ::prost::alloc::string::String,
 }
 /// One header line.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1511,6 +1517,14 @@ pub struct AuthorizeResponse {
     /// a later attempt is allowed.
     #[prost(bool, tag = "11")]
     pub in_doubt: bool,
+    /// With `can_hold`, stands for the limits that have counted an allowed request. Pass it to any
+    /// further decision on the same request.
+    #[prost(string, tag = "12")]
+    pub counted: ::prost::alloc::string::String,
+    /// Set if an allowed request without a `hold` was billed, and the caller can hold or wait. Settle
+    /// it as not started if the request does not run. Otherwise it needs no report.
+    #[prost(string, tag = "13")]
+    pub refund_ticket: ::prost::alloc::string::String,
 }
 /// The verified sender of a request. A field that the credential lacks is empty.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1854,7 +1868,7 @@ pub mod authorization_client {
                 .insert(GrpcMethod::new("tollgate.v1.Authorization", "Settle"));
             self.inner.unary(req, path, codec).await
         }
-        /// Undoes calls of Authorize whose requests did not run: frees their holds, refunds their billed
+        /// Undoes authorizations and checks whose work did not run: frees their holds, refunds their billed
         /// hits, and keeps late attempts from taking either. Safe to retry.
         pub async fn abandon(
             &mut self,
@@ -1917,7 +1931,7 @@ pub mod authorization_server {
             &self,
             request: tonic::Request<super::SettleRequest>,
         ) -> std::result::Result<tonic::Response<super::SettleResponse>, tonic::Status>;
-        /// Undoes calls of Authorize whose requests did not run: frees their holds, refunds their billed
+        /// Undoes authorizations and checks whose work did not run: frees their holds, refunds their billed
         /// hits, and keeps late attempts from taking either. Safe to retry.
         async fn abandon(
             &self,

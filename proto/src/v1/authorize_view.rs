@@ -22,6 +22,7 @@ pub struct AuthorizeView<'a> {
     pub can_wait: bool,
     pub include_claims: bool,
     pub attempt: Option<AttemptView<'a>>,
+    pub counted: &'a str,
 }
 
 /// A borrowed [`Attempt`](super::Attempt).
@@ -57,6 +58,7 @@ impl<'a> AuthorizeView<'a> {
                 oldest: it.oldest,
                 is_retry: it.is_retry,
             }),
+            counted: &message.counted,
         }
     }
 
@@ -78,6 +80,7 @@ impl<'a> AuthorizeView<'a> {
                 11 => view.can_wait = field.varint()? != 0,
                 12 => view.include_claims = field.varint()? != 0,
                 13 => set_once(&mut view.attempt, attempt(field.bytes()?)?)?,
+                14 => view.counted = field.string()?,
                 _ => {}
             }
             Some(())
@@ -134,6 +137,7 @@ mod tests {
             can_wait: true,
             include_claims: true,
             attempt: Some(Attempt { session, sequence: 300, oldest: 2, is_retry: true }),
+            counted: "n".to_owned(),
         };
         let original = message.encode_to_vec();
         assert!(AuthorizeView::decode(&original).is_some());

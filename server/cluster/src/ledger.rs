@@ -142,6 +142,11 @@ impl ReplicatedLedger {
         let (applied, view) = self.cluster.group(id)?.machine().view_at();
         Some((applied?.index, view.digest()))
     }
+
+    fn has_level(&self, level: u32) -> bool {
+        self.level.load(Ordering::Relaxed) >= level
+            || self.cluster.spec().is_some_and(|spec| spec.level() >= level)
+    }
 }
 
 fn with_replica<T>(group: &Group, with_replica: impl FnOnce(&Replica) -> T) -> Option<T> {
@@ -252,13 +257,11 @@ impl ReplicatedStore for ReplicatedLedger {
     }
 
     fn refunds_once(&self) -> bool {
-        self.level.load(Ordering::Relaxed) >= LEVEL_OF_ONE_REFUND
-            || self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_ONE_REFUND)
+        self.has_level(LEVEL_OF_ONE_REFUND)
     }
 
     fn keeps_bills(&self) -> bool {
-        self.level.load(Ordering::Relaxed) >= LEVEL_OF_BILLS
-            || self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_BILLS)
+        self.has_level(LEVEL_OF_BILLS)
     }
 
     fn voters(&self) -> u32 {

@@ -6,6 +6,7 @@ pub mod authorize;
 pub mod authorize_api;
 pub mod backlog;
 mod call_info;
+mod call_session;
 pub mod codes;
 pub mod decide;
 pub mod decision_api;

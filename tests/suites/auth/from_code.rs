@@ -8,6 +8,7 @@ use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::wait::{self, Probe};
 
 const SECTIONS: &str = r#"
 providers:
@@ -17,12 +18,14 @@ limits:
   plan: {by: [client], limit: 100, window: year, metered: true}
   slots: {by: [client], concurrent: 1}
   paced: {rate: 1/m, burst: 1, wait: 60s}
+  brief: {rate: 3/s, burst: 1, wait: 60s}
   places: {by: [ip], limit: 100, window: 365d}
   items: {by: ["path:id"], limit: 100, window: 365d, on_missing: skip}
 routes:
   - {id: api, match: {path: /api}, auth: keys, limits: [plan]}
   - {id: slots, match: {path: /slots}, auth: keys, limits: [slots]}
   - {id: paced, match: {path: /paced}, auth: keys, limits: [plan, paced]}
+  - {id: brief, match: {path: /brief}, auth: none, limits: [brief]}
   - {id: read, match: {path: /read}, auth: keys, allow: "request.method != 'DELETE'"}
   - {id: places, match: {path: /places}, auth: keys, limits: [places]}
   - {id: items, match: {path: "/items/{id}"}, auth: keys, limits: [items]}
@@ -33,18 +36,19 @@ routes:
   - {id: rows, match: {path: /rows}, auth: keys, limits: [{name: plan, usage: "body:/rows", reserve: 50}]}
 "#;
 
+pub(super) const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 const SESSION: &str = "0123456789abcdef";
 
 /// A node, the token of a service, and the key of its customer `acme`.
-struct Fixture {
-    node: Tollgate,
+pub(super) struct Fixture {
+    pub(super) node: Tollgate,
     address: std::net::SocketAddr,
-    token: String,
-    key: String,
+    pub(super) token: String,
+    pub(super) key: String,
 }
 
 impl Fixture {
-    async fn start() -> anyhow::Result<Self> {
+    pub(super) async fn start() -> anyhow::Result<Self> {
         let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
         let node = node.sections(SECTIONS).start().await?;
         let (token, key) = (token(&node, "authorize")?, key(&node)?);
@@ -66,7 +70,7 @@ impl Fixture {
         self.post("", &more).await
     }
 
-    fn expect_bill(&self, hits: u64) -> anyhow::Result<()> {
+    pub(super) fn expect_bill(&self, hits: u64) -> anyhow::Result<()> {
         let usage = self.node.run_json(&["usage", "--client", "acme"])?;
         let mut rows = usage["limits"].as_array().into_iter().flatten();
         let billed = rows.find(|row| row["limit"] == "plan").and_then(|row| row["hits"].as_u64());
@@ -91,16 +95,16 @@ fn attempt(sequence: u64) -> Value {
 }
 
 #[tokio::test]
-async fn every_call_needs_the_permission() -> anyhow::Result<()> {
+async fn authorizing_needs_the_permission() -> anyhow::Result<()> {
     let mut it = Fixture::start().await?;
     let allowed = std::mem::replace(&mut it.token, token(&it.node, "refund")?);
-    for verb in ["", "/renew", "/settle", "/abandon"] {
+    for verb in ["", "/renew", "/settle"] {
         let anonymous = http::post(it.address, &format!("/v1/authorize{verb}"), &[], "{}").await?;
         ensure!(anonymous.status == 401 && it.post(verb, &json!({})).await?["code"] == 403);
     }
     let mut client = AuthorizationClient::new(it.node.channel().await?);
-    let abandoned = client.abandon(tollgate_proto::v1::AbandonRequest::default()).await;
-    ensure!(abandoned.is_err_and(|it| it.code() == tonic::Code::Unauthenticated));
+    let settled = client.settle(tollgate_proto::v1::SettleRequest::default()).await;
+    ensure!(settled.is_err_and(|it| it.code() == tonic::Code::Unauthenticated));
     // The longer message takes tonic's path.
     for padding in [0, 40_000] {
         let headers = vec![
@@ -174,6 +178,63 @@ async fn abandoned_call_keeps_nothing() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn only_its_caller_abandons_a_check() -> anyhow::Result<()> {
+    let mut it = Fixture::start().await?;
+    let (own, address) = (token(&it.node, "reset")?, it.address);
+    let check = async |sequence: u64| {
+        let subject = json!({"limit": {"name": "plan", "values": {"client": "acme"}}});
+        let body =
+            json!({"subject": subject, "idempotency_key": format!("call:{SESSION}:{sequence}:1")});
+        http::post(address, "/v1/check", &[("authorization", &*own)], body.to_string()).await
+    };
+    ensure!(check(1).await?.status == 200 && check(2).await?.status == 200);
+    for billed in [2, 1, 1] {
+        let calls = json!({"session": SESSION, "sequences": [1, 3]});
+        ensure!(it.post("/abandon", &calls).await?["code"] == 200);
+        it.expect_bill(billed)?;
+        it.token.clone_from(&own);
+    }
+    ensure!(check(3).await?.status == 503);
+    it.expect_bill(1)
+}
+
+#[tokio::test]
+async fn quota_mode_spares_no_listed_limit() -> anyhow::Result<()> {
+    let limits = "limits: {a: {limit: 1, window: 365d}, b: {limit: 9, window: 365d}}";
+    let node = Tollgate::builder()
+        .sections(&format!("ratelimit: {{quota_mode: true}}\n{limits}"))
+        .start()
+        .await?;
+    let body = json!({"subject": {"limits": [{"name": "a"}, {"name": "b"}]}});
+    for status in [200, 429] {
+        let response = http::post(node.http_addr(), "/v1/check", &[], body.to_string()).await?;
+        ensure!(response.status == status, "{response:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn request_counts_at_its_highest_cost() -> anyhow::Result<()> {
+    let (it, mut counted) = (Fixture::start().await?, String::new());
+    for (route, pages, billed) in
+        [("api", "", 1), ("both", "", 1), ("slots", "", 1), ("pages", "7", 7), ("pages", "3", 7)]
+    {
+        let call =
+            json!({"can_hold": true, "counted": counted, "values": {"context:pages": pages}});
+        let response = it.authorize(route, call).await?;
+        ensure!(response["verdict"] == "allowed", "{route}: {response}");
+        ensure!(response["hold"].is_object() == (route == "both"), "{route}: {response}");
+        counted.push_str(response["counted"].as_str().unwrap_or_default());
+        it.expect_bill(billed)?;
+    }
+    ensure!(it.authorize("api", json!({"counted": counted[4..]})).await?["field"] == "counted");
+    let other = it.node.run_json(&["keys", "create", "--client", "other"])?;
+    let call = json!({"route": "api", "counted": counted, "headers": {"x-api-key": other["key"]}});
+    ensure!(it.post("", &call).await?["statuses"][0]["remaining"] == 99);
+    Ok(())
+}
+
+#[tokio::test]
 async fn request_is_refunded_only_once() -> anyhow::Result<()> {
     let it = Fixture::start().await?;
     it.authorize("api", json!({})).await?;
@@ -199,14 +260,26 @@ async fn low_feature_level_refuses_attempts() -> anyhow::Result<()> {
         keys: "  data_dir: data\n  durability: os\n  max_feature_level: 16\n",
         limits: crate::cluster::LIMITS,
         sections: SECTIONS,
+        decide_keys: ", permissions: [agent]",
         http_keys: ", permissions: [authorize]",
         ..ClusterOptions::default()
     };
     let (cluster, mut call) = (Cluster::start_with_options(options).await?, attempt(1));
     call["route"] = "api".into();
-    let address = cluster.nodes()[0].addresses().http;
-    let response = http::post(address, "/v1/authorize", &[], call.to_string()).await?;
-    ensure!(response.status == 503 && response.text().contains("feature_level"), "{response:?}");
+    let (node, dir) = (cluster.nodes()[0].addresses(), tempfile::tempdir()?);
+    let keys = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+    let agent = Agent::start(dir.path(), "agent", &[node.decide], keys, SECTIONS).await?;
+    for address in [node.http, agent.address("http")?] {
+        wait::until("a refusal", TIMEOUT, async || {
+            match http::post(address, "/v1/authorize", &[], call.to_string()).await {
+                Ok(it) if it.status == 503 && it.text().contains("feature_level") => {
+                    Probe::Ready(())
+                }
+                other => Probe::NotYet(format!("{other:?}")),
+            }
+        })
+        .await?;
+    }
     Ok(())
 }
 

@@ -175,10 +175,13 @@ async fn billing_role_reaches_only_customers() -> anyhow::Result<()> {
         }
     }
     ensure!(node.run_json(&words("dashboard --role billing")).is_err());
-    // Earlier versions refuse to start if the main file has an unknown role.
+    // Earlier versions refuse to start if the main file has an unknown role or permission.
     node.run_json(&words("admin token create --name other --role viewer"))?;
-    for (file, has_role) in [("tokens.json", false), ("tokens.json.billing", true)] {
-        ensure!(std::fs::read_to_string(node.dir().join(file))?.contains("billing") == has_role);
+    node.run_json(&words("admin token create --name app --role caller --permission authorize"))?;
+    let read =
+        |suffix: &str| std::fs::read_to_string(node.dir().join(format!("tokens.json{suffix}")));
+    for word in ["billing", "authorize"] {
+        ensure!(!read("")?.contains(word) && read(&format!(".{word}"))?.contains(word), "{word}");
     }
     Ok(())
 }

@@ -26,7 +26,10 @@ fn build_authorize(schemas: &mut Schemas, path: &str, verb: authorize::Verb) -> 
         }
         Verb::Renew => builder.post::<request::Renew, response::Renew>("renewHolds", who),
         Verb::Settle => builder.post::<request::Settle, response::Recorded>("settle", who),
-        Verb::Abandon => builder.post::<request::Abandon, response::Recorded>("abandon", who),
+        Verb::Abandon => {
+            let who = Security::OptionalToken;
+            return builder.post::<request::Abandon, response::Recorded>("abandon", who);
+        }
     };
     operation.error(403, "`not_a_proxy`: an agent's caller is not in `forward_auth.proxies`.")
 }

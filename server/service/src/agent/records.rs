@@ -154,6 +154,7 @@ impl RecordFollower {
         }
         let age = checked_age(&status, node)?;
         self.follow_time(nodes, &status, sent_at);
+        nodes.set_refunds_once(status.refunds_once.unwrap_or_else(|| !node.ignores_tags()));
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
             let request = ReadRecordsRequest::new(records.to_vec());

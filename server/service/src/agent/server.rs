@@ -325,6 +325,7 @@ impl AgentService {
             time,
             agents,
             voters,
+            refunds_once: Some(decider.refunds_once()),
             ..records
         }))
     }

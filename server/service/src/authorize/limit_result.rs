@@ -47,6 +47,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) states: SmallVec<[LimitState<'a>; 3]>,
     /// All limits that counted, if the caller gets them.
     pub(super) statuses: Vec<v1::LimitStatus>,
+    /// Their [marks](super::counted).
+    pub(super) counted: String,
     /// Time until each of them has a hit left.
     pub(super) wait: Duration,
     /// The time of the latest charge.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tollgate_auth::reasons;
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, Denial, DenialKind, Identity, LimitInput, RouteLimit,
+    AuthRequest, AuthVerdict, Denial, DenialKind, Identity, LimitInput, ROUTE_KEY, RouteLimit,
 };
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
@@ -20,6 +20,7 @@ use tollgate_runtime::boxed::out_of_line;
 
 use super::applied::LimitReport;
 use super::context_keys::{BILL_KEY, MAY_WAIT_KEY, REFUNDS_KEY};
+use super::counted::{self, Marks};
 use super::limit_result::{LimitDenial, LimitResult};
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::own_quotas;
@@ -169,7 +170,7 @@ impl<'a> RequestLimits<'a> {
         result: &mut LimitResult<'a>,
     ) {
         let input = LimitInput { request: self.request, identity, route, now: self.now };
-        let matched = match MatchedLimits::new(limits, &input) {
+        let matched = match self.matched(step, limits, &input, &mut result.counted) {
             Ok(matched) if matched.applied.is_empty() => return,
             Ok(matched) => matched,
             Err(denial) => return result.denied = Some(LimitDenial::Refused(denial)),
@@ -239,6 +240,34 @@ impl<'a> RequestLimits<'a> {
         result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
     }
 
+    /// The limits that count the request in this step. A caller of `Authorize` gets their marks.
+    #[inline]
+    fn matched<'l>(
+        &self,
+        step: Step,
+        limits: &'l [RouteLimit],
+        input: &LimitInput<'l>,
+        text: &mut String,
+    ) -> Result<MatchedLimits<'l>, Box<Denial>> {
+        let mut matched = MatchedLimits::new(limits, input);
+        if let (Asker::Code(_), Step::BeforeAuth | Step::Route) = (self.asker, step) {
+            let earlier = self.request.context_value(counted::KEY).and_then(counted::decode);
+            match &mut matched {
+                Ok(all) => all.deduct(Marks { earlier: earlier.unwrap_or_default(), text }),
+                // Middleware asks again with a rewritten path, which a named route need not match.
+                Err(denial)
+                    if earlier.is_some()
+                        && self.request.context_value(ROUTE_KEY).is_some()
+                        && limits.iter().any(|it| it.is_for_other_paths(input)) =>
+                {
+                    **denial = Denial::new(reasons::NO_ROUTE);
+                }
+                Err(_) => {}
+            }
+        }
+        matched
+    }
+
     /// Denies the request if a limit on failed authentications is exhausted.
     fn judge_peek(&self, checked: &mut CheckResult<'_>) {
         checked.decision.deny_if_exhausted(self.active.responses.modes);
@@ -259,7 +288,6 @@ impl<'a> RequestLimits<'a> {
         if let (Asker::Code(ids), 1..) = (self.asker, matched.held) {
             // Voiding the bill refuses an admission that arrives after its call was abandoned.
             options.bill = ids.map(|ids| ids.bill);
-            options.wants_receipt = true;
         }
         if step != Step::Route
             || !self.active.has_long_term

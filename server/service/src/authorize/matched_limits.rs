@@ -7,6 +7,7 @@ use tollgate_auth::{Denial, Identity, LimitInput, RouteLimit, Uncounted};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 use tollgate_core::key::ReservationId;
 
+use super::counted::Marks;
 use crate::holds::Ticket;
 
 /// The limits that apply to one request, with its values for their keys.
@@ -49,6 +50,23 @@ impl<'a> MatchedLimits<'a> {
             }
         }
         Ok(Self { applied, held, values })
+    }
+
+    /// Leaves out what earlier decisions on the same request have charged.
+    pub(super) fn deduct(&mut self, mut marks: Marks<'_>) {
+        let (mut start, mut kept) = (0, 0);
+        self.held = 0;
+        self.applied.retain(|AppliedLimit { limit, cost, .. }| {
+            let own = start..self.values.len().min(start + limit.by.len());
+            let Some(rest) = marks.add(limit, limit.entries(&self.values[own.clone()]), *cost)
+            else {
+                self.values.drain(own);
+                return false;
+            };
+            self.held |= u32::from(limit.hold.is_some()) << kept;
+            (*cost, start, kept) = (rest, own.end, kept + 1);
+            true
+        });
     }
 
     /// The ticket of a request whose holds have this ID.

@@ -9,6 +9,7 @@ mod attacks_tests;
 mod build;
 mod cached_records;
 mod context_keys;
+pub(crate) mod counted;
 mod decision_id;
 mod decision_log;
 mod envoy;
@@ -96,6 +97,8 @@ pub struct AuthzResult<'a> {
     pub quotas: Option<Box<str>>,
     /// The state of each limit, only for `Authorize`.
     pub(crate) statuses: Vec<LimitStatus>,
+    /// Their [marks](counted).
+    pub(crate) counted: String,
     pub(crate) id: DecisionId,
     /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
     over: Option<&'a Arc<str>>,
@@ -117,6 +120,7 @@ impl<'a> AuthzResult<'a> {
             receipt: None,
             quotas: None,
             statuses: Vec::new(),
+            counted: String::new(),
             delay,
             id: DecisionId(1),
             authorization,
@@ -259,7 +263,7 @@ impl AuthzService {
             (&*self.decider, None, Asker::new(self.api, call.bill.as_ref(), ids));
         let limits =
             RequestLimits { decider, active, previous, request, deadline, now, preview, asker };
-        let mut verdict;
+        let (mut verdict, counted);
         let authorization = &*active.authorization;
         let (mut headers, tightest, denied, queued, receipt, ticket, quotas, statuses) = {
             let mut limited = LimitResult::default();
@@ -291,6 +295,7 @@ impl AuthzService {
             if let Some(retry) = stale {
                 retry.write(|name, value| headers.push((name, value)));
             }
+            counted = limited.counted;
             let LimitResult { tightest, denied, delay, receipt, ticket, quotas, .. } = limited;
             (headers, tightest, denied, delay, receipt, ticket, quotas, limited.statuses)
         };
@@ -312,6 +317,7 @@ impl AuthzService {
             ticket,
             quotas,
             statuses,
+            counted,
             id,
             authorization,
             now,
@@ -342,9 +348,14 @@ impl AuthzService {
         throttle.delay(self.delay_policy, deadline, now)
     }
 
+    /// Counts a call that gets no verdict.
+    pub(crate) fn count_refused(&self, kind: DenialKind) {
+        self.metrics.count_denied(kind);
+    }
+
     /// Counts the denial of a malformed request.
     pub(crate) fn deny_malformed(&self, denial: Denial) -> Denial {
-        self.metrics.count_denied(DenialKind::Invalid);
+        self.count_refused(DenialKind::Invalid);
         denial
     }
 }

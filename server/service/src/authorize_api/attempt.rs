@@ -1,42 +1,19 @@
 //! Derives the ledger's IDs for a call from its `attempt`.
 //!
-//! They depend on no secret of this process, because a retry may reach an agent or a node of another
-//! version. For that reason the derivation must never change. The caller's session is the key.
+//! A retry may reach another version, so the derivation must never change.
 
-use tollgate_core::bill::{BillId, BillKind, BillTag};
+use tollgate_core::bill::{BillKind, BillTag};
 use tollgate_core::command::DecisionTag;
-use tollgate_core::key::{KeySecret, ReservationId};
+use tollgate_core::key::KeySecret;
 use tollgate_proto::v1::{AttemptView, AuthorizeView, FieldError, FieldErrorKind};
 
 use super::Caller;
 use crate::authorize::CallIds;
+use crate::call_session::Session;
 
 /// The low bits of a decision's sequence hold the request's hash, so another request under the
 /// same sequence is another decision. The caller's sequence overflows into the session.
 const HASH_BITS: u32 = 40;
-
-/// One session of one caller.
-pub(super) struct Session(KeySecret);
-
-impl Session {
-    pub(super) fn new(text: &str, caller: Caller<'_>, field: &str) -> Result<Self, FieldError> {
-        if !(16..=64).contains(&text.len()) {
-            return Err(FieldErrorKind::Expected("16 to 64 random characters").at(field));
-        }
-        let bytes = [&[text.len() as u8], text.as_bytes(), caller.token].concat();
-        let hash = KeySecret::new([0; 16]).fingerprint(&bytes);
-        let key = u128::from(hash.high()) << 64 | u128::from(hash.low());
-        Ok(Self(KeySecret::new(key.to_le_bytes())))
-    }
-
-    pub(super) fn bill(&self, sequence: u64) -> BillId {
-        BillId { sender: self.0.fingerprint(&[]).high(), sequence }
-    }
-
-    pub(super) fn hold(&self, sequence: u64) -> ReservationId {
-        self.0.reservation_id(sequence).in_groups(0)
-    }
-}
 
 /// The IDs of a call that has an `attempt`.
 pub(super) fn ids(
@@ -50,7 +27,7 @@ pub(super) fn ids(
         let fault = FieldErrorKind::OutOfRange { found: oldest, min: 0, max: sequence };
         return Err(fault.at("attempt.oldest"));
     }
-    let session = Session::new(session, caller, "attempt.session")?;
+    let session = Session::new(session, caller.token).map_err(|it| it.at("attempt.session"))?;
     let bill = BillTag { id: session.bill(sequence), kind: BillKind::Numbered, oldest };
     let overflow = |number: u64| number >> (u64::BITS - HASH_BITS);
     let hash = overflow(hash_request(message, &session.0));
@@ -80,6 +57,9 @@ fn hash_request(message: &AuthorizeView<'_>, key: &KeySecret) -> u64 {
     for (name, value) in &message.headers {
         add(name.as_bytes());
         add(value);
+    }
+    if !message.counted.is_empty() {
+        add(message.counted.as_bytes());
     }
     key.fingerprint(&bytes).low()
 }

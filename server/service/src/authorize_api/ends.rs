@@ -2,8 +2,11 @@
 //!
 //! A report that the ledger has not taken fails, so that the caller repeats it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
 use serde_json::Value;
 use tollgate_auth::{RouteLimit, UsageSource};
 use tollgate_core::command::{HoldAction, HoldUpdate, UpdateResult};
@@ -18,15 +21,15 @@ use tollgate_proto::v1::{
     RenewHoldsResponse, RequestEnd, SettleRequest, SettleResponse,
 };
 
-use super::attempt::Session;
 use super::request::VALUES_MAX;
 use super::{AuthorizeApi, Caller};
+use crate::call_session::Session;
 use crate::decide::{DecideError, Receipt};
 use crate::decision_api::DecisionApiError;
 use crate::finish_on_drop::FinishOnDrop;
 use crate::holds::{Refund, SettledCost, Ticket};
 
-/// The ID in the ticket of a queued request that has only a receipt.
+/// The ID in the ticket of a request that has only a receipt.
 pub(super) const NO_HOLDS: ReservationId = ReservationId::from_halves(0, 0);
 
 /// A gRPC handler that fails before any output sends this with the status 200.
@@ -80,22 +83,27 @@ impl AuthorizeApi {
         Ok(SettleResponse {})
     }
 
+    /// Needs no permission, because it reaches only the calls of the same session and token.
     pub(super) async fn abandon_calls(
         &self,
         message: AbandonRequest,
-        caller: Caller<'_>,
+        headers: &HeaderMap,
     ) -> Result<AbandonResponse, DecisionApiError> {
         let AbandonRequest { session, sequences } = message;
         FieldErrorKind::check_count(UPDATES_MAX, sequences.len())
             .map_err(|it| it.at("sequences"))?;
-        let session = Session::new(&session, caller, "session")?;
-        let bills = sequences.iter().map(|sequence| session.bill(*sequence).into()).collect();
-        // The void comes first, because it refuses an admission that is still on its way.
-        let voided = self.decider.redeem(&RedeemRequest { bills, ..Default::default() }).await;
-        let holds = Vec::from_iter(sequences.iter().map(|sequence| session.hold(*sequence)));
-        self.update(&holds, HoldAction::Cancel).await?;
-        if voided.is_pending {
-            return Err(DecideError::TimedOut.into());
+        // A check is bound to this header alone, because an agent relays no other.
+        let authorization = headers.get(AUTHORIZATION).map_or(&[][..], HeaderValue::as_bytes);
+        for token in BTreeSet::from([Caller::permitted(headers).token, authorization]) {
+            let session = Session::new(&session, token).map_err(|it| it.at("session"))?;
+            let bills = sequences.iter().map(|sequence| session.bill(*sequence).into()).collect();
+            // The void comes first, because it refuses an admission that is still on its way.
+            let voided = self.decider.redeem(&RedeemRequest { bills, ..Default::default() }).await;
+            let holds = Vec::from_iter(sequences.iter().map(|sequence| session.hold(*sequence)));
+            self.update(&holds, HoldAction::Cancel).await?;
+            if voided.is_pending {
+                return Err(DecideError::TimedOut.into());
+            }
         }
         Ok(AbandonResponse {})
     }

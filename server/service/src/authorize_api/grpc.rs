@@ -52,6 +52,6 @@ impl AuthorizeApi {
         request: Request<AbandonRequest>,
     ) -> Result<Response<AbandonResponse>, Status> {
         let (metadata, _, message) = request.into_parts();
-        respond(self.abandon_calls(message, self.admit(metadata.as_ref())?)).await
+        respond(self.abandon_calls(message, metadata.as_ref())).await
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
 use tollgate_admin_api::role::{ListenerPermissions, Permission, PermissionSet};
+use tollgate_auth::DenialKind;
 use tollgate_core::command::{HoldAction, HoldUpdate};
 use tollgate_core::reservation::HOLD_TERM;
 use tollgate_core::time::Monotonic;
@@ -101,13 +102,16 @@ impl AuthorizeApi {
         call: CallInfo,
     ) -> Result<AuthorizeResponse, DecisionApiError> {
         let active = self.decider.active();
-        let values = request::context_values(message)?;
-        let request = request::parse(message, &values, &active.authorization)?;
-        let ids = attempt::ids(message, caller)?;
+        let invalid = |_: &_| self.service.count_refused(DenialKind::Invalid);
+        let values = request::context_values(message).inspect_err(invalid)?;
+        let request =
+            request::parse(message, &values, &active.authorization).inspect_err(invalid)?;
+        let ids = attempt::ids(message, caller).inspect_err(invalid)?;
         if let Some(ids) = &ids
             && (active.has_long_term && !self.decider.refunds_once()
                 || ids.decision.is_retry && !self.decider.deduplicates())
         {
+            self.service.count_refused(DenialKind::Unavailable);
             return Err(DecideError::FeatureLevel.into());
         }
         let deadline = call.deadline;

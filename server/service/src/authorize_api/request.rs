@@ -7,7 +7,7 @@ use tollgate_auth::{
 use tollgate_edge::parse_address;
 use tollgate_proto::v1::{AuthorizeView, FieldError, FieldErrorKind};
 
-use crate::authorize::MAY_WAIT_KEY;
+use crate::authorize::{MAY_WAIT_KEY, REFUNDS_KEY, counted};
 use crate::snapshot::Authorization;
 
 /// Ten times as many as the edge accepts.
@@ -55,11 +55,16 @@ pub(super) fn parse<'a>(
     if source.is_none() && !ip.is_empty() {
         return Err(FieldErrorKind::Expected("one IP address").at("ip"));
     }
-    let mut context = Vec::with_capacity(4 + values.len());
+    if counted::decode(message.counted).is_none() {
+        return Err(FieldErrorKind::Expected("the `counted` of earlier responses").at("counted"));
+    }
+    let mut context = Vec::with_capacity(6 + values.len());
     context.extend((!route.is_empty()).then_some((ROUTE_KEY, route)));
     context.push((FROM_CODE_KEY, "true"));
     context.extend(message.can_hold.then_some((REPORTS_END_KEY, "true")));
     context.extend(message.can_wait.then_some((MAY_WAIT_KEY, "true")));
+    context.extend(message.can_hold.then_some((REFUNDS_KEY, "true")));
+    context.extend((!message.counted.is_empty()).then_some((counted::KEY, message.counted)));
     context.extend(values.iter().map(|(key, value)| (&**key, &**value)));
     Ok(AuthRequest {
         method,

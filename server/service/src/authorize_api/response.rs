@@ -43,6 +43,12 @@ pub(super) fn build(
             response.delay = Some(result.delay).filter(|it| !it.is_zero()).map(v1::to_duration);
             if message.can_hold {
                 response.hold = hold(request, allowed.limits(), ids, result);
+                response.counted = take(&mut result.counted);
+            }
+            if response.hold.is_none() && result.receipt.is_some() {
+                let ticket = Ticket { id: NO_HOLDS, estimates: Vec::new() };
+                response.refund_ticket =
+                    ticket_text(&ticket, &response.route, result.receipt.as_ref());
             }
             let body = result.quotas.take().map(String::from).unwrap_or_default();
             HttpResponse { status: 200, headers: Vec::new(), body }
@@ -100,7 +106,9 @@ fn hold(
     let ticket = match (&result.ticket, ids) {
         (Some(ticket), _) => &**ticket,
         (None, Some(ids)) if may_hold() => &Ticket { id: ids.hold, estimates: Vec::new() },
-        _ if result.receipt.is_some() => &Ticket { id: NO_HOLDS, estimates: Vec::new() },
+        _ if result.receipt.is_some() && !result.delay.is_zero() => {
+            &Ticket { id: NO_HOLDS, estimates: Vec::new() }
+        }
         _ => return None,
     };
     let read = ResponseCost::selection(limits.iter().filter_map(RouteLimit::response_cost));

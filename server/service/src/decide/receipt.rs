@@ -76,9 +76,13 @@ impl Decider {
         Some(Receipt::Open(Box::new((rollback, now.log.plus(decision.delay()), bill))))
     }
 
-    /// Whether a request is refunded only once by all its receipts and its bill. An agent cannot tell.
+    /// Whether a request is refunded only once by all its receipts and its bill.
     pub(crate) fn refunds_once(&self) -> bool {
-        !matches!(&self.ledger.backend, Backend::Replicated(store) if !store.refunds_once())
+        match &self.ledger.backend {
+            Backend::Local(_) => true,
+            Backend::Replicated(store) => store.refunds_once(),
+            Backend::Agent(nodes) => nodes.refunds_once(),
+        }
     }
 
     /// Has a receipt redeemed soon, also through an outage or a restart of this process.

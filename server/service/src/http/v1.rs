@@ -34,7 +34,8 @@ impl DecisionApiHttp {
 
     /// Whether only the proxies of forward auth may call this path.
     pub(super) fn is_for_proxies(&self, path: &str) -> bool {
-        self.authorize.is_agent() && find(&authorize::PATHS, path).is_some()
+        self.authorize.is_agent()
+            && find(&authorize::PATHS, path).is_some_and(|verb| verb != authorize::Verb::Abandon)
     }
 
     /// Answers a call of a path below `/v1/`.

@@ -1,7 +1,7 @@
 //! An agent's calls to its nodes. It prefers the node that answers its polls, or a counter's leader.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -55,6 +55,8 @@ pub struct NodeClient {
     seed: u64,
     /// The members and agents that the nodes have reported.
     deciders: AtomicU32,
+    /// As of the last poll.
+    refunds_once: AtomicBool,
     clock: Arc<dyn Clock>,
     /// `None` only without any node.
     current: ArcSwapOption<Node>,
@@ -84,6 +86,7 @@ impl NodeClient {
             staleness_max: agent.staleness_max,
             seed,
             deciders: AtomicU32::new(0),
+            refunds_once: AtomicBool::new(true),
             clock,
             current: ArcSwapOption::empty(),
             leaders: LeaderHints::default(),
@@ -162,6 +165,14 @@ impl NodeClient {
 
     pub(crate) fn set_deciders(&self, count: u32) {
         self.deciders.store(count, Ordering::Relaxed);
+    }
+
+    pub(crate) fn refunds_once(&self) -> bool {
+        self.refunds_once.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_refunds_once(&self, is_reported: bool) {
+        self.refunds_once.store(is_reported, Ordering::Relaxed);
     }
 
     /// The best node, unless it gets the calls already.

@@ -49,9 +49,9 @@ impl AuthorizeApi {
         headers: &HeaderMap,
         body: &[u8],
     ) -> Result<FullResponse, DecisionApiError> {
-        let caller = self.admit(headers)?;
         Ok(match verb {
             Verb::Authorize => {
+                let caller = self.admit(headers)?;
                 let parent = self.tracer().parent(headers, ContextSource::Caller);
                 let call = CallInfo { parent, ..CallInfo::default() };
                 let mut message =
@@ -60,17 +60,19 @@ impl AuthorizeApi {
                 json_response(StatusCode::OK, &response::Authorize::from_wire(&reply))
             }
             Verb::Renew => {
+                let caller = self.admit(headers)?;
                 let request::Renew { holds } = parse(body)?;
                 let lost = self.renew_holds(RenewHoldsRequest { holds }, caller).await?.lost;
                 json_response(StatusCode::OK, &response::Renew { lost })
             }
             Verb::Settle => {
+                let caller = self.admit(headers)?;
                 self.settle_request(parse::<request::Settle>(body)?.into_wire(), caller).await?;
                 json_response(StatusCode::OK, &response::Recorded {})
             }
             Verb::Abandon => {
                 let request::Abandon { session, sequences } = parse(body)?;
-                self.abandon_calls(AbandonRequest { session, sequences }, caller).await?;
+                self.abandon_calls(AbandonRequest { session, sequences }, headers).await?;
                 json_response(StatusCode::OK, &response::Recorded {})
             }
         })

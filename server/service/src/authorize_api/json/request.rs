@@ -44,6 +44,10 @@ pub struct Authorize {
     include_claims: bool,
     /// Makes retries count once, and lets the caller abandon the call.
     attempt: Option<Object<Attempt>>,
+    /// The `counted` of this request's earlier decisions, concatenated. A limit that has counted the
+    /// request charges only what this route costs more.
+    #[cfg_attr(feature = "schema", schemars(regex(pattern = "^([0-9A-Za-z+/]{32}){0,256}$")))]
+    counted: String,
 }
 
 /// Identifies a call. Its attempts count once if they also have the same token and request.
@@ -84,7 +88,7 @@ pub struct Renew {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "SettleRequest"))]
 #[serde(deny_unknown_fields)]
 pub struct Settle {
-    /// The hold's `ticket`.
+    /// The hold's `ticket`, or a `refund_ticket`.
     ticket: String,
     /// How the request ended. Default: `complete`.
     end: Option<RequestEnd>,
@@ -137,8 +141,8 @@ struct Usage {
     model: String,
 }
 
-/// Undoes calls whose requests did not run: frees their holds, refunds their billed hits, and
-/// keeps late attempts from taking either. Safe to retry.
+/// Undoes authorizations and checks whose work did not run: frees their holds, refunds their billed
+/// hits, and keeps late attempts from taking either. Safe to retry.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "AbandonRequest"))]
 #[serde(deny_unknown_fields)]
@@ -174,6 +178,7 @@ impl Authorize {
             can_wait: self.can_wait,
             include_claims: self.include_claims,
             attempt: self.attempt.map(attempt),
+            counted: self.counted,
         }
     }
 }

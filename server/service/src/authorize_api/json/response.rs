@@ -48,6 +48,14 @@ pub struct Authorize<'a> {
     /// unless a later attempt is allowed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     in_doubt: bool,
+    /// With `can_hold`, stands for the limits that have counted an allowed request. Pass it to any
+    /// further decision on the same request.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    counted: &'a str,
+    /// Set if an allowed request without a `hold` was billed, and the caller can hold or wait. Settle
+    /// it as not started if the request does not run. Otherwise it needs no report.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    refund_ticket: &'a str,
 }
 
 /// Whether a request may run.
@@ -155,6 +163,8 @@ impl<'a> Authorize<'a> {
             delay_seconds: message.delay.as_ref().map(seconds),
             retryable: message.retryable,
             in_doubt: message.in_doubt,
+            counted: &message.counted,
+            refund_ticket: &message.refund_ticket,
         }
     }
 }

@@ -22,7 +22,8 @@ pub struct Check {
     /// Makes retries safe: 1 to 128 printable ASCII characters, unique for each operation. The same
     /// request with the same key within 10 seconds counts once and receives the same response. This
     /// holds across gRPC and HTTP, for concurrent requests, and on every node of a cluster. Failed
-    /// requests are not stored.
+    /// requests are not stored. A key of the form `call:SESSION:SEQUENCE:OLDEST`, with the parts of an
+    /// `Attempt`, also lets `/v1/authorize/abandon` refund the billed hits.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^[ -~]{0,128}$")))]
     idempotency_key: String,

@@ -1,0 +1,65 @@
+//! Lets several decisions on one request count it once at each limit, at its highest cost.
+//!
+//! Nested middleware asks more than once, maybe at different nodes, so the caller carries a mark for
+//! each charge. The marks need no secret: that caller could as well not ask.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use tollgate_auth::RouteLimit;
+use tollgate_core::descriptor::Entry;
+use tollgate_core::key::{KeySecret, Shape};
+
+/// The context key for the marks of earlier decisions.
+pub(crate) const KEY: &str = "tollgate.counted";
+
+/// A counter's hash and its hits. Base64 pads no multiple of three, so texts can be concatenated.
+const MARK_BYTES: usize = 24;
+
+/// Eight routes with the most limits.
+const MARKS_MAX: usize = 256;
+
+/// The marks of a text, if it is valid.
+pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
+    if text.is_empty() {
+        return Some(Vec::new());
+    }
+    let marks = STANDARD.decode(text).ok()?;
+    (marks.len() % MARK_BYTES == 0 && marks.len() <= MARKS_MAX * MARK_BYTES).then_some(marks)
+}
+
+/// The marks of a request's earlier decisions, and the text that gets those of this one.
+pub(super) struct Marks<'a> {
+    pub(super) earlier: Vec<u8>,
+    pub(super) text: &'a mut String,
+}
+
+impl Marks<'_> {
+    /// Marks and returns the part of `cost` that is not charged yet.
+    pub(super) fn add<'e>(
+        &mut self,
+        limit: &RouteLimit,
+        entries: impl Iterator<Item = Entry<'e>>,
+        cost: u64,
+    ) -> Option<u64> {
+        let price = limit.response_cost().map(|cost| cost.expression.source());
+        let mut hasher = KeySecret::new([0; 16]).hasher(price.unwrap_or_default());
+        entries.for_each(|entry| hasher.entry(entry));
+        let index = limit.is_shadow.into();
+        let key = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index });
+        let [high, low] = [key.high(), key.low()].map(u64::to_le_bytes);
+        let (marks, _) = self.earlier.as_chunks::<8>().0.as_chunks::<3>();
+        let own = marks.iter().filter(|mark| mark.starts_with(&[high, low]));
+        let rest = match own.map(|[.., hits]| u64::from_le_bytes(*hits)).max() {
+            None => cost,
+            // A second hold would be settled with the whole usage too.
+            Some(hits) if price.is_some() || hits >= cost => return None,
+            Some(hits) => cost - hits,
+        };
+        let mut text = [0; MARK_BYTES / 3 * 4];
+        if STANDARD.encode_slice([high, low, cost.to_le_bytes()].as_flattened(), &mut text).is_ok()
+        {
+            self.text.push_str(str::from_utf8(&text).unwrap_or_default());
+        }
+        Some(rest)
+    }
+}
