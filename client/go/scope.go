@@ -20,6 +20,8 @@ type scope struct {
 	hold     hold
 	isKept   atomic.Bool // Keep or an inner scope has shown how long the work runs
 
+	isLaterSibling bool // the outer scope has passed a request on before
+
 	mu      *sync.Mutex // shared by the tree, for the fields below
 	inner   []*scope
 	users   int // the handler, inner scopes, hijacked connections and callers of Keep
@@ -40,6 +42,7 @@ func (c *Client) newScope(ctx context.Context, outer *scope) *scope {
 		if outer.users > 0 {
 			outer.users++
 			outer.isKept.Store(true)
+			s.isLaterSibling = outer.inner != nil
 			outer.inner = append(outer.inner, s)
 			s.outer, s.mu = outer, outer.mu
 		}

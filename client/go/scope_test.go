@@ -160,6 +160,14 @@ func TestRewrittenPathIsJudgedToo(t *testing.T) {
 	}
 }
 
+func TestFurtherClonesCountByThemselves(t *testing.T) {
+	m := newMock(t, script{"authorize": {ok(billed)}})
+	protect := m.client().ProtectFunc
+	item := changed(toAdmin, protect("api", idle))
+	get(protect("api", func(w http.ResponseWriter, r *http.Request) { item(w, r); item(w, r) }))
+	expect(t, "[<nil> A <nil>]", m.fields("authorize", "counted"))
+}
+
 func TestMountWarnsOnlyWithoutName(t *testing.T) {
 	for route, want := range map[string]string{"api": "1 false", "": "1 true"} {
 		warnedOfMount.Store(false)
@@ -189,7 +197,7 @@ func TestKeepPostponesEverySettlement(t *testing.T) {
 	done()
 	done()
 	d.SetUsage(Usage{Input: 2})
-	expect(t, "[map[input:1] map[input:1]] usage_too_late", m.fields("settle", "usage"), (<-reports).(*Error).Code)
+	expect(t, "[map[input:1] map[input:1]] late_report", m.fields("settle", "usage"), (<-reports).(*Error).Code)
 	new(Decision).Keep()()
 }
 

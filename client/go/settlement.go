@@ -81,7 +81,7 @@ func (d *Decision) edit(change func(*scope)) {
 		change(s)
 	})
 	if isLate {
-		d.scope.client.nodes.onError(&Error{Status: http.StatusConflict, Code: "usage_too_late",
+		d.scope.client.nodes.onError(&Error{Status: http.StatusConflict, Code: "late_report",
 			Message: "the request is already settled, so its later work has no slot and is not charged; " +
 				"call Decision.Keep before the response ends, or put Protect inside http.TimeoutHandler"})
 	}

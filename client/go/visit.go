@@ -40,6 +40,9 @@ func (s *scope) decide() (*Decision, error) {
 			return s.reuse(outer.decision)
 		}
 	}
+	if s.visit.isRewritten && s.outer.isLaterSibling {
+		counted = s.outer.decision.counted // a batch's clones keep the target as sent
+	}
 	warnOfProxy(*request)
 	if ending, ok := s.client.endings.Load(callerOf(*request)); ok {
 		<-ending.(context.Context).Done()

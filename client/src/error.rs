@@ -56,6 +56,16 @@ pub enum Error {
         /// The bound.
         reports_max: usize,
     },
+    /// A handler reported a cost after its request was settled. Only
+    /// [`on_error`](crate::Builder::on_error) receives this error.
+    #[error(
+        "usage on route `{route}` is not charged, because the request has ended; call \
+         `Admission::keep` before the response ends"
+    )]
+    LateReport {
+        /// The route's ID.
+        route: String,
+    },
     /// A client setting is invalid: an address, a token or a number.
     #[error("invalid client setting `{what}`: {why}")]
     Misconfigured {
@@ -76,6 +86,7 @@ impl Error {
             Self::Overloaded { .. } => "overloaded",
             Self::BadAnswer { .. } => "bad_answer",
             Self::BacklogFull { .. } => "backlog_full",
+            Self::LateReport { .. } => "late_report",
             Self::Misconfigured { .. } => "misconfigured",
         }
     }
@@ -86,9 +97,10 @@ impl Error {
             Self::Refused { executed, .. }
             | Self::Unavailable { executed, .. }
             | Self::DeadlineExceeded { executed, .. } => *executed,
-            Self::Overloaded { .. } | Self::BacklogFull { .. } | Self::Misconfigured { .. } => {
-                Executed::No
-            }
+            Self::Overloaded { .. }
+            | Self::BacklogFull { .. }
+            | Self::LateReport { .. }
+            | Self::Misconfigured { .. } => Executed::No,
             Self::BadAnswer { .. } => Executed::Maybe,
         }
     }
@@ -112,7 +124,10 @@ impl Error {
             Self::Unavailable { .. } | Self::DeadlineExceeded { .. } | Self::Overloaded { .. } => {
                 true
             }
-            Self::BadAnswer { .. } | Self::BacklogFull { .. } | Self::Misconfigured { .. } => false,
+            Self::BadAnswer { .. }
+            | Self::BacklogFull { .. }
+            | Self::LateReport { .. }
+            | Self::Misconfigured { .. } => false,
         }
     }
 
@@ -138,6 +153,7 @@ impl Error {
             Self::Overloaded { .. }
             | Self::BadAnswer { .. }
             | Self::BacklogFull { .. }
+            | Self::LateReport { .. }
             | Self::Misconfigured { .. } => false,
         }
     }

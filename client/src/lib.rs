@@ -52,6 +52,7 @@ mod clock;
 mod decide;
 mod decision;
 mod error;
+mod error_hook;
 pub mod layer;
 mod remote;
 mod reservation;

@@ -150,8 +150,10 @@
       together:
         - {get: /billed/ok, status: 503}
         - {get: /slots/ok, status: 503}
+        - {check: {limits: [*calls, *messages], hits: 10}, json: {outcome: unavailable}}
+        - {check: {limits: [*calls], hits: 100, fail_open: true}, json: {proceed: true}}
     - {get: /slots/ok, after: 429}
-    - {totals: {calls: 0}}
+    - {totals: {calls: 100}}
 
 - name: a proxy's HTML page allows nothing
   app: proxied

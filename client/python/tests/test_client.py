@@ -157,7 +157,7 @@ class ClientTest(NodeTest):
             future.set_result(None)
         decision.report_usage(input=4)
         self.assertEqual(self.node.wait(SETTLE)["usage"], {"input": 3})
-        self.assertEqual([error.code for error in self.errors], ["usage_too_late"])
+        self.assertEqual([error.code for error in self.errors], ["late_report"])
 
     def test_a_reservation_always_ends(self):
         self.node.on("/v1/reserve", RESERVED)

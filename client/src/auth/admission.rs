@@ -1,20 +1,23 @@
 //! A handler's view of an allowed request, and its reports of the request's cost.
 
-use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use super::Identity;
-use crate::Status;
+use super::ending::Progress;
+use super::{Identity, KeepGuard};
+use crate::error_hook::ErrorHook;
+use crate::{Error, Status};
 
 /// An allowed request. Clones share their reports, so a clone can move into a response's stream.
 /// With the feature `axum`, it is an extractor.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Admission(Arc<Shared>);
 
-#[derive(Debug)]
 struct Shared {
     details: Details,
-    report: Mutex<Report>,
+    progress: Mutex<Progress>,
+    /// Set if the request has holds, so that a late report is a loss.
+    on_error: OnceLock<ErrorHook>,
     /// The same request on the route of an outer layer, which gets the reports too.
     outer: OnceLock<Admission>,
 }
@@ -28,15 +31,10 @@ pub(crate) struct Details {
     pub(crate) quotas_json: String,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Report {
-    pub(super) usage: Option<Usage>,
-    pub(super) values: BTreeMap<String, String>,
-}
-
 impl Admission {
     pub(super) fn new(details: Details) -> Self {
-        Self(Arc::new(Shared { details, report: Mutex::default(), outer: OnceLock::new() }))
+        let (progress, on_error, outer) = Default::default();
+        Self(Arc::new(Shared { details, progress, on_error, outer }))
     }
 
     /// The verified sender.
@@ -67,7 +65,7 @@ impl Admission {
     /// Sets the request's whole usage so far. The last report before the request ends is charged.
     pub fn report_usage(&self, usage: Usage) {
         self.0.outer.get().inspect(|outer| outer.report_usage(usage.clone()));
-        self.report().usage = Some(usage);
+        self.report(|progress| progress.usage = Some(usage));
     }
 
     /// Sets a part of the response that a cost reads: `header:NAME`, `trailer:NAME` or
@@ -75,8 +73,45 @@ impl Admission {
     pub fn report_value(&self, name: impl Into<String>, value: impl Into<String>) {
         let (name, value) = (name.into(), value.into());
         for admission in self.with_outer() {
-            admission.report().values.insert(name.clone(), value.clone());
+            admission.report(|progress| drop(progress.values.insert(name.clone(), value.clone())));
         }
+    }
+
+    /// Keeps the request's slots, and accepts its usage, until the guard is dropped. Call it before
+    /// the response ends, for a WebSocket or a spawned task.
+    pub fn keep(&self) -> KeepGuard {
+        self.report(|progress| progress.guards += 1);
+        KeepGuard(self.clone())
+    }
+
+    /// Like [`Self::keep`], unless the request is settled.
+    pub(crate) fn keep_running(&self) -> Option<KeepGuard> {
+        let mut progress = self.progress();
+        (!progress.is_settled).then(|| {
+            progress.guards += 1;
+            KeepGuard(self.clone())
+        })
+    }
+
+    /// Notes an inner layer's decision, and returns whether it is the first. Any other is on a
+    /// subrequest.
+    pub(crate) fn enter_inner(&self) -> bool {
+        let mut progress = self.progress();
+        let is_first = progress.has_passed_inner.is_none();
+        progress.has_passed_inner.get_or_insert(false);
+        is_first
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        self.progress().guards > 0
+    }
+
+    pub(crate) fn set_error_hook(&self, hook: &ErrorHook) {
+        self.0.on_error.get_or_init(|| hook.clone());
+    }
+
+    pub(super) fn error_hook(&self) -> Option<&ErrorHook> {
+        self.0.on_error.get()
     }
 
     pub(crate) fn set_outer(&self, outer: Self) {
@@ -88,8 +123,23 @@ impl Admission {
         std::iter::successors(Some(self), |admission| admission.0.outer.get())
     }
 
-    pub(super) fn report(&self) -> MutexGuard<'_, Report> {
-        self.0.report.lock().unwrap_or_else(PoisonError::into_inner)
+    fn report(&self, change: impl FnOnce(&mut Progress)) {
+        let mut progress = self.progress();
+        change(&mut progress);
+        if let Some(hook) = self.error_hook().filter(|_| progress.is_settled) {
+            drop(progress);
+            hook.report(&Error::LateReport { route: self.route().to_owned() });
+        }
+    }
+
+    pub(super) fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.0.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Admission {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Admission").field(&self.0.details).finish()
     }
 }
 

@@ -24,6 +24,7 @@
 //! ```
 
 mod admission;
+mod ending;
 #[cfg(feature = "axum")]
 mod extract;
 mod identity;
@@ -33,6 +34,7 @@ mod verdict;
 
 pub(crate) use admission::Details;
 pub use admission::{Admission, Usage};
+pub use ending::KeepGuard;
 pub use identity::Identity;
 pub use permit::{End, Permit, Settlement};
 pub(crate) use permit::{Hold, Receipt};
@@ -57,7 +59,7 @@ pub trait Authorize: Clone + Send + Sync + 'static {
     /// without the permission `authorize`. A user's invalid key is a [`Verdict::Denied`].
     fn authorize(&self, request: Request) -> impl Future<Output = Result<Verdict, Error>> + Send;
 
-    /// Whether `other` is a clone of this one. Nested layers of clones apply a route only once.
+    /// Whether `other` asks the same Tollgate. Nested layers of such count a request only once.
     fn is_same(&self, other: &Self) -> bool {
         let _ = other;
         false

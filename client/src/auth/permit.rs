@@ -9,9 +9,9 @@ use std::time::Duration;
 use http::{HeaderMap, StatusCode};
 use tollgate_proto::v1;
 
-use super::admission::Report;
+use super::ending::Ending;
 use super::verdict::header_map;
-use super::{Admission, Details, Usage};
+use super::{Admission, Details, KeepGuard, Usage};
 
 /// Keeps an allowed request's slots and estimates, which the client renews in the background.
 ///
@@ -22,7 +22,15 @@ use super::{Admission, Details, Usage};
 pub struct Permit {
     admission: Admission,
     headers: Vec<v1::Header>,
-    pub(crate) hold: Option<Box<dyn Hold>>,
+    holds: Vec<Box<dyn Hold>>,
+    /// The values that costs read; `None` if the request holds nothing while it runs.
+    reads: Option<Vec<String>>,
+    /// Stands for the limits that have counted the request.
+    pub(crate) counted: String,
+    pub(crate) has_slots: bool,
+    /// Whether a status of 200 stands for an error.
+    pub(crate) is_grpc_error: bool,
+    has_ended: bool,
     /// The response's status, once it has one.
     pub(crate) status: Option<StatusCode>,
     /// Whether the first byte of the body was produced.
@@ -30,13 +38,10 @@ pub struct Permit {
     pub(crate) end_on_drop: End,
 }
 
-/// A request's slots and estimates, at a cluster or a fake.
+/// A request's slots and estimates, or its right to a refund, at a cluster or a fake.
 pub(crate) trait Hold: Send + Sync {
-    /// The names of the values that the route's costs read.
-    fn reads(&self) -> &[String];
-
     /// Starts the settlement, which continues whatever happens to the receipt.
-    fn settle(self: Box<Self>, settlement: Settlement) -> Receipt;
+    fn settle(self: Box<Self>, settlement: &Settlement) -> Option<Receipt>;
 }
 
 /// Waits a bounded time for a settlement.
@@ -52,7 +57,7 @@ pub enum End {
     Failed,
     /// The client left.
     Cancelled,
-    /// The client left while the request was queued.
+    /// The handler never ran: the client left a queue, or an inner layer denied the request.
     NotStarted,
 }
 
@@ -72,11 +77,17 @@ pub struct Settlement {
 
 impl Permit {
     pub(crate) fn new(details: Details, headers: Vec<v1::Header>) -> Self {
+        let has_slots = details.statuses.iter().flat_map(|it| &it.limit).any(|it| it.is_concurrent);
         let admission = Admission::new(details);
         Self {
             admission,
             headers,
-            hold: None,
+            holds: Vec::new(),
+            reads: None,
+            counted: String::new(),
+            has_slots,
+            is_grpc_error: false,
+            has_ended: false,
             status: None,
             has_output: false,
             end_on_drop: End::Cancelled,
@@ -112,7 +123,38 @@ impl Permit {
 
     /// The parts of the response that the route's costs read; see [`Admission::report_value`].
     pub fn reads(&self) -> &[String] {
-        self.hold.as_ref().map_or(&[], |hold| hold.reads())
+        self.reads.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn add_hold(&mut self, hold: impl Hold + 'static, reads: Vec<String>) {
+        self.holds.push(Box::new(hold));
+        self.reads.get_or_insert_default().extend(reads);
+    }
+
+    pub(crate) fn add_refund(&mut self, refund: impl Hold + 'static) {
+        self.holds.push(Box::new(refund));
+    }
+
+    pub(crate) fn has_holds(&self) -> bool {
+        self.reads.is_some()
+    }
+
+    /// Keeps an outer layer's request until this one is settled.
+    pub(crate) fn nest_in(&self, outer: KeepGuard) {
+        self.progress().outer = Some(outer);
+    }
+
+    /// Takes over another decision on the same request.
+    pub(crate) fn merge(&mut self, mut other: Self) {
+        self.holds.append(&mut other.holds);
+        if let Some(reads) = other.reads.take() {
+            self.reads.get_or_insert_default().extend(reads);
+        }
+        other.headers.retain(|it| self.headers.iter().all(|own| own.name != it.name));
+        self.headers.append(&mut other.headers);
+        self.counted.push_str(&other.counted);
+        self.has_slots |= other.has_slots;
+        other.error_hook().inspect(|hook| self.set_error_hook(hook));
     }
 
     /// Reports the fields that costs read under `prefix`, unless the handler has reported them.
@@ -122,18 +164,21 @@ impl Permit {
             let lines = fields.get_all(name).into_iter();
             let lines: Vec<_> = lines.map(|it| String::from_utf8_lossy(it.as_bytes())).collect();
             if !lines.is_empty() {
-                self.report().values.entry(read.clone()).or_insert_with(|| lines.join(", "));
+                self.progress().values.entry(read.clone()).or_insert_with(|| lines.join(", "));
             }
         }
     }
 
-    /// Returns `None` if there is nothing left to settle.
+    /// Returns `None` if there is nothing to wait for.
     pub(crate) fn settle(&mut self, end: End) -> Option<Receipt> {
-        let hold = self.hold.take()?;
-        let Report { usage, values } = std::mem::take(&mut *self.report());
+        if std::mem::replace(&mut self.has_ended, true) {
+            return None;
+        }
+        let holds = std::mem::take(&mut self.holds);
+        let is_success = self.status.is_some_and(|it| it.as_u16() < 300) && !self.is_grpc_error;
         // A failure with a status costs at least the estimate.
         let status = self.status.filter(|_| end != End::Failed || self.has_output);
-        Some(hold.settle(Settlement { end, status, usage, values }))
+        self.advance(|progress| progress.ending = Some(Ending { holds, end, status, is_success }))
     }
 }
 

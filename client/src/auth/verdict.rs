@@ -61,7 +61,9 @@ impl Verdict {
                 let identity = identity.ok_or(Error::BadAnswer { what })?;
                 let quotas_json = response.body;
                 let details = Details { identity, route, decision_id, statuses, quotas_json };
-                Ok(Self::Allowed(Permit::new(details, response.headers)))
+                let mut permit = Permit::new(details, response.headers);
+                permit.counted = message.counted;
+                Ok(Self::Allowed(permit))
             }
             AuthorizeVerdict::Denied => {
                 let response = http_response(response)?;
@@ -112,10 +114,12 @@ pub(crate) fn is_grpc(request: &v1::AuthorizeRequest) -> bool {
 /// A response like a node's default for this status.
 pub(crate) fn error_response(status: StatusCode, is_grpc: bool) -> Response<Bytes> {
     let (grpc_code, code, message) = match status.as_u16() {
+        400 => (Code::InvalidArgument, "bad_request", "the request body cannot be read"),
         401 => (Code::Unauthenticated, "unauthenticated", "a valid credential is required"),
         403 => (Code::PermissionDenied, "forbidden", "access denied"),
         404 => (Code::NotFound, "no_route", "no route matches this request"),
         429 => (Code::ResourceExhausted, "rate_limited", "too many requests"),
+        500 => (Code::Internal, "internal", "internal error"),
         _ => (Code::Unavailable, "unavailable", "authorization is unavailable"),
     };
     if is_grpc {

@@ -43,6 +43,12 @@ impl Balancer {
         Self { endpoints, cursor: AtomicUsize::new(0) }
     }
 
+    /// Whether both call the same nodes with the same token.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        let (own, others) = (&self.endpoints, &other.endpoints);
+        own.len() == others.len() && own.iter().all(|it| others.iter().any(|one| one.is_same(it)))
+    }
+
     pub(super) fn get(&self, index: usize) -> Option<&Arc<Endpoint>> {
         self.endpoints.get(index)
     }

@@ -8,12 +8,12 @@ use super::authorize::Backlog;
 use super::balancer::Balancer;
 use super::connection::{Connector, Timers};
 use super::endpoint::Endpoint;
-use super::error_hook::ErrorHook;
 use super::leases::Renewer;
 use super::retry_budget::SharedRetryBudget;
 use super::token::Token;
 use super::{Client, Inner};
 use crate::Error;
+use crate::error_hook::ErrorHook;
 
 /// The most endpoints per client, so that the attempted set fits one bitmask.
 pub(super) const ENDPOINTS_MAX: usize = 64;
@@ -217,6 +217,7 @@ impl Builder {
     /// a quarter of the timeout, the client also tries the next endpoint; the first response wins.
     /// It retries until the timeout, unless [`Builder::attempts_max`] is 1 or no node is reachable.
     /// The first attempt at each endpoint needs no [budget](Builder::retry_percent).
+    /// A check without a key of yours has its billed hits refunded if it fails or is dropped.
     pub fn hedging(mut self, is_enabled: bool) -> Self {
         self.is_hedging = is_enabled;
         self

@@ -53,6 +53,11 @@ impl Endpoint {
         self.connector.address()
     }
 
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.address() == other.address()
+            && self.connector.authorization() == other.connector.authorization()
+    }
+
     pub(super) fn client(&self) -> DecisionsClient<Channel> {
         self.connector.current().client.clone()
     }

@@ -8,7 +8,6 @@ mod builder;
 mod call;
 mod connection;
 mod endpoint;
-mod error_hook;
 mod failure;
 mod health;
 mod health_check;
@@ -28,13 +27,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use authorize::Backlog;
+use authorize::{Backlog, OpenCall};
 use balancer::Balancer;
 use batch::Batch;
 pub use builder::{Builder, OnUnavailable, Transport};
 use call::{Call, unary};
 use endpoint::Endpoint;
-use error_hook::ErrorHook;
 use failure::Failure;
 use leases::Renewer;
 pub use leases::TryCheck;
@@ -46,7 +44,8 @@ use tollgate_proto::v1::check_result::Outcome;
 use tollgate_proto::v1::decisions_client::DecisionsClient;
 use tonic::transport::Channel;
 
-use crate::{Check, Decide, Decision, Error, Reservation, Settled, Ticket, clock, wire};
+use crate::error_hook::ErrorHook;
+use crate::{Check, Decide, Decision, Error, Executed, Reservation, Settled, Ticket, clock, wire};
 
 /// A gRPC client for Tollgate nodes. Clones share the same connections.
 ///
@@ -200,20 +199,21 @@ impl Decide for Client {
             return Ok(decision);
         }
         let call = Call::for_check("check", check);
+        // A stream gets the full timeout, not the remainder: a retry with a key must be identical.
+        let is_stream = self.0.transport == Transport::Stream;
+        let mut message = wire::check_request(check, is_stream.then(|| self.timeout_of(check)));
+        let open = (self.0.is_hedging && !check.has_key()).then(|| OpenCall::start(self));
+        if let Some(open) = &open {
+            message.idempotency_key = open.check_key();
+        }
         let response = match self.0.transport {
             Transport::Calls => {
-                let mut message = wire::check_request(check, None);
-                self.0.ensure_key(&mut message.idempotency_key);
                 let send = unary(message, |mut client: Decisions, request| async move {
                     client.check(request).await
                 });
                 self.0.call(call, send).await.and_then(|(response, _)| wire::decision(response))
             }
             Transport::Stream => {
-                // Send the full timeout, not the remainder: a retry with the same key must be
-                // identical.
-                let mut message = wire::check_request(check, Some(self.timeout_of(check)));
-                self.0.ensure_key(&mut message.idempotency_key);
                 let send = move |endpoint: Arc<Endpoint>, _| {
                     let message = message.clone();
                     async move {
@@ -227,6 +227,12 @@ impl Decide for Client {
                 self.0.call(call, send).await.and_then(|(response, _)| wire::result(response))
             }
         };
+        let is_in_doubt = response.as_ref().is_err_and(|error| {
+            error.executed() == Executed::Maybe && self.fallback_verdict(error) != Some(true)
+        });
+        if let Some(open) = open.filter(|_| !is_in_doubt) {
+            open.keep();
+        }
         response.or_else(|error| self.fallback(error))
     }
 

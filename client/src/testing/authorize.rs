@@ -58,10 +58,11 @@ impl Fake {
                 format!("no route has the ID `{}`; add it with `Fake::route`", request.route);
             return Err(bad_request(message));
         }
-        let (route, mut details) = match admit(&ledger.config, request) {
+        let (mut route, mut details) = match admit(&ledger.config, request) {
             Ok(admitted) => admitted,
             Err(denial) => return Ok(Verdict::Denied(denial)),
         };
+        let counted = route.deduct(&request.counted, &details.identity);
         let Some(check) = route.check(&ledger.config, &details.identity, &request.ip) else {
             return Ok(Verdict::Allowed(Permit::new(details, Vec::new())));
         };
@@ -86,9 +87,10 @@ impl Fake {
             value: value.as_bytes().to_vec(),
         });
         let mut permit = Permit::new(details, lines.collect());
+        permit.counted = counted;
         if let Some(ticket) = ticket {
             let estimate = route.budget.map_or(0, |budget| budget.estimate);
-            permit.hold = Some(Box::new(FakeHold { fake: self.clone(), ticket, estimate }));
+            permit.add_hold(FakeHold { fake: self.clone(), ticket, estimate }, Vec::new());
         }
         Ok(Verdict::Allowed(permit))
     }
@@ -161,22 +163,18 @@ struct FakeHold {
 }
 
 impl Hold for FakeHold {
-    fn reads(&self) -> &[String] {
-        &[]
-    }
-
-    fn settle(self: Box<Self>, settlement: Settlement) -> Receipt {
+    fn settle(self: Box<Self>, settlement: &Settlement) -> Option<Receipt> {
         let has_failed =
             settlement.status.map_or(settlement.end == End::Failed, |it| it.as_u16() >= 400);
         let cost = match &settlement.usage {
             Some(usage) => usage.input.saturating_add(usage.output).min(HITS_MAX),
-            None if has_failed => 0,
+            None if has_failed || settlement.end == End::NotStarted => 0,
             None => self.estimate,
         };
         let mut state = self.fake.lock();
-        state.record(RecordedCall::Settle(settlement));
+        state.record(RecordedCall::Settle(settlement.clone()));
         // Only an expired hold fails, and it has nothing left to free.
         drop(state.ledger.commit(&self.ticket, cost));
-        Box::pin(async {})
+        None
     }
 }

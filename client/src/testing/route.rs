@@ -76,6 +76,14 @@ impl Route {
         (!self.roles.iter().all(|role| identity.roles.contains(role))).then_some("policy")
     }
 
+    /// Removes the limits that have counted the request, and returns the marks of the others.
+    pub(super) fn deduct(&mut self, counted: &str, sender: &Identity) -> String {
+        let mark = |name: &String| format!("{:?}", (name, &sender.client, &sender.user));
+        self.limits.retain(|name| !counted.contains(&mark(name)));
+        self.budget.take_if(|budget| counted.contains(&mark(&budget.limit)));
+        self.limits.iter().chain(self.budget.as_ref().map(|it| &it.limit)).map(mark).collect()
+    }
+
     pub(super) fn needs_hold(&self, config: &FakeConfig) -> bool {
         let mut quotas = self.limits.iter().filter_map(|name| config.limits.get(name));
         self.budget.is_some() || quotas.any(|quota| quota.is_concurrent())

@@ -47,9 +47,12 @@ export class Tollgate {
    */
   authorize<T>(
     request: api.AuthorizeRequest,
-    work: (admission: api.Admission) => T,
+    work: (admission: api.ActiveAdmission) => T,
   ): Promise<api.WithValue<api.Decision, T>>;
-  async authorize(request: api.AuthorizeRequest, work?: (admission: api.Admission) => unknown) {
+  async authorize(
+    request: api.AuthorizeRequest,
+    work?: (admission: api.ActiveAdmission) => unknown,
+  ) {
     if (!work) return (await this.#session.authorize(request, false)).decision;
     const admission = await this.admit(request);
     if (!admission.allowed) return admission;

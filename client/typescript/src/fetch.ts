@@ -15,7 +15,7 @@ import {
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
-import type { Admission, End } from "./types.js";
+import type { ActiveAdmission, End } from "./types.js";
 
 /** nginx's status for a client that has left. Only logs show it. */
 const CLIENT_LEFT = 499;
@@ -35,8 +35,13 @@ const READ_AHEAD_AFTER_MS = 20;
 export function protect<Req extends Request = Request, Rest extends unknown[] = []>(
   tollgate: Tollgate,
   route: string | RouteOptions<[Req, ...never[]]>,
-  handler: (request: Req, admission: Admission, ...rest: Rest) => Response | Promise<Response>,
+  handler: (
+    request: Req,
+    admission: ActiveAdmission,
+    ...rest: Rest
+  ) => Response | Promise<Response>,
 ): (request: Req, ...rest: Rest) => Promise<Response> {
+  let hasLostSlot = false;
   const serve = async (call: Call, url: URL, request: Req, rest: Rest) => {
     const { layers } = call;
     const outer = [...layers];
@@ -56,6 +61,12 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const { status, body } = decision.response;
     const headers = encodeHeaders(decision.response.headers);
     if (!decision.allowed) return new Response(body || null, { status, headers });
+    // Deno and Bun cannot undo an upgrade, so a handler that has lost one slot gets no more.
+    if (wantsUpgrade && hasLostSlot && layers.some(losesSlot)) {
+      await refund(layers);
+      return refuseUpgrade(tollgate);
+    }
+    const hadPeer = wantsUpgrade && hasPeerInBun(request, rest[0]);
     const refundIfRefused = async (isSuccess: boolean) => {
       if (call.isInnerRefused && !isSuccess) {
         if (call.outer) call.outer.isInnerRefused = true;
@@ -68,7 +79,13 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
       // Bun and Hono upgrade on the side, and ignore the response.
       const isUpgrade = response.status === 101 || (wantsUpgrade && response.ok && !response.body);
-      if (isUpgrade && layers.some(losesSlot)) response = refuseUpgrade(tollgate, response);
+      if (isUpgrade && layers.some(losesSlot)) {
+        const refusal = refuseUpgrade(tollgate);
+        const isTaken = hadPeer && !hasPeerInBun(request, rest[0]) && !request.signal.aborted;
+        // Deno stops its whole server if it gets another response after an upgrade.
+        if (response.status === 101 && !("Deno" in globalThis)) response = refusal;
+        else hasLostSlot ||= response.status === 101 || isTaken;
+      }
       // Neither a WebSocket's response nor `Response.error()` can be copied.
       if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
       return decision.held ? await settleAfterBody(request, response, decision) : response;
@@ -113,11 +130,14 @@ function losesSlot({ isKept, admission }: Layer): boolean {
   return !isKept && admission.statuses.some(({ limit }) => limit?.algorithm === "concurrent");
 }
 
-function refuseUpgrade(tollgate: Tollgate, response: Response): Response {
+/** Bun forgets a request's address at its upgrade. */
+function hasPeerInBun(request: Request, server: unknown): boolean {
+  return Boolean((server as { requestIP?: (of: Request) => unknown } | null)?.requestIP?.(request));
+}
+
+function refuseUpgrade(tollgate: Tollgate): Response {
   const message = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
   tollgate.reportError(new TollgateError("websocket_not_kept", message));
-  // Deno stops its whole server if it gets another response after an upgrade.
-  if (response.status !== 101 || "Deno" in globalThis) return response;
   const refusal = errorResponse(500, "websocket_not_kept", message);
   return new Response(refusal.body, refusal);
 }
@@ -138,7 +158,7 @@ function withHeaders(response: Response, headers: [string, string][], isDenial =
 }
 
 /** Settles before the body's end leaves, because a platform may freeze the process after it. */
-async function settleAfterBody(request: Request, response: Response, admission: Admission) {
+async function settleAfterBody(request: Request, response: Response, admission: ActiveAdmission) {
   const { status, statusText, headers, body } = response;
   const sent = { status, values: toValues("header", headers), hasOutput: false };
   // The client's leaving is the likely cause of this error, and must not make the work free.

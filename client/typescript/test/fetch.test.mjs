@@ -178,8 +178,10 @@ test("a WebSocket keeps its slot, or is refused", async (t) => {
   assert.deepEqual([calls("settle")[0].usage, errors], [{ input: 3 }, []]);
   admission.report({ usage: { input: 4 } });
   assert.equal((await protect(tollgate, "api", upgrade)(request())).status, 500);
-  assert.deepEqual(errors, ["usage_too_late", "websocket_not_kept"]);
+  assert.deepEqual(errors, ["late_report", "websocket_not_kept"]);
   globalThis.Deno = {};
   t.after(() => delete globalThis.Deno);
-  assert.equal((await protect(tollgate, "api", upgrade)(request())).status, 101);
+  const unkept = protect(tollgate, "api", upgrade);
+  for (const status of [101, 500])
+    assert.equal((await unkept(request({ headers: { upgrade: "websocket" } }))).status, status);
 });

@@ -18,6 +18,7 @@ mod identity_headers;
 mod introspection;
 mod jwks;
 mod jwt_differential;
+mod layer;
 mod lookalikes;
 mod oidc_provider;
 mod open_streams;

@@ -143,7 +143,7 @@ class Work:
                 "the request is settled, so its later usage is not charged; pass the task or "
                 "generator to `decision.keep` before the handler returns"
             )
-            self.on_late(TollgateError("usage_too_late", message))
+            self.on_late(TollgateError("late_report", message))
 
 
 @dataclass

@@ -34,11 +34,13 @@ impl<B: Body<Data = Bytes>> AuthorizedBody<B> {
     pub(super) async fn attach(
         response: Response<B>,
         mut permit: Permit,
-        is_head: bool,
+        has_no_content: bool,
     ) -> Response<Self> {
         let (head, body) = response.into_parts();
         let mut body = Self::forwarded(body);
-        if permit.hold.is_none() {
+        permit.is_grpc_error = head.headers.get("grpc-status").is_some_and(|code| code != "0");
+        if !permit.has_holds() {
+            permit.complete(head.status).await;
             return Response::from_parts(head, body);
         }
         permit.status = Some(head.status);
@@ -48,7 +50,7 @@ impl<B: Body<Data = Bytes>> AuthorizedBody<B> {
         body.bytes_left = length.or(body.size_hint().exact());
         body.awaits_trailers = permit.reads().iter().any(|name| name.starts_with("trailer:"));
         // A server never polls these bodies (RFC 9110, 6.4.1).
-        let has_no_content = is_head || matches!(head.status.as_u16(), 100..200 | 204 | 304);
+        let has_no_content = has_no_content || matches!(head.status.as_u16(), 100..200 | 204 | 304);
         if has_no_content || body.is_exhausted() {
             // A gRPC response without messages has its trailers among its headers.
             permit.report_fields("trailer:", &head.headers);

@@ -2,6 +2,8 @@
 
 mod applied;
 mod body;
+#[cfg(feature = "axum")]
+mod in_axum;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,15 +13,15 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body::Body;
 use tower::{Layer, Service};
 
-use self::applied::Applied;
+use self::applied::{Nesting, Question};
 pub use self::body::AuthorizedBody;
 use super::ResponseFuture;
 use crate::Error;
-use crate::auth::{self, Admission, Authorize, Outage, Verdict};
+use crate::auth::{self, Admission, Authorize, End, Outage, Permit, Verdict};
 
 type Describe = dyn Fn(&Parts, auth::Request) -> auth::Request + Send + Sync;
 
@@ -33,7 +35,7 @@ type Describe = dyn Fn(&Parts, auth::Request) -> auth::Request + Send + Sync;
 ///
 /// An allowed request has the extensions [`Identity`](auth::Identity) and [`Admission`]. Its slots
 /// stay taken until the response body ends, the service fails, or the client leaves. A WebSocket
-/// holds them only during its handshake.
+/// or a spawned task needs [`Admission::keep`].
 ///
 /// In axum, enable the feature `axum`, and serve with `into_make_service_with_connect_info`; see
 /// [`auth::Request::http`].
@@ -153,38 +155,39 @@ where
         let mut inner = std::mem::replace(&mut self.inner, fresh);
         let (mut parts, body) = request.into_parts();
         let mut request = self.layer.request(&parts);
-        let applied = Applied::new(self.layer.authorizer.clone(), &request.message);
-        if applied.is_in(&parts.extensions) {
+        #[cfg(feature = "axum")]
+        let rewritten = in_axum::rewritten_target(&parts);
+        #[cfg(not(feature = "axum"))]
+        let rewritten = None::<String>;
+        let authorizer = self.layer.authorizer.clone();
+        let question = Question::new(authorizer.clone(), &request.message, rewritten.as_deref());
+        let nesting = question.nest(&parts.extensions, &mut request.message);
+        if let Nesting::Repeated(outer) = nesting {
             let response = inner.call(Request::from_parts(parts, body));
-            return Box::pin(async move { Ok(response.await?.map(AuthorizedBody::forwarded)) });
+            return Box::pin(async move {
+                let response = response.await;
+                drop(outer);
+                Ok(response?.map(AuthorizedBody::forwarded))
+            });
         }
         if !cfg!(feature = "axum") && is_of_axum::<In>() {
             // A nested router may have cut the path. Without one, Tollgate refuses if it matters.
             request.message.path.clear();
         }
-        let authorizer = self.layer.authorizer.clone();
         Box::pin(async move {
-            let is_grpc = auth::is_grpc(&request.message);
-            let unavailable = |error| Verdict::Unavailable(Box::new(Outage::new(error, is_grpc)));
-            let permit = match authorizer.authorize(request).await.unwrap_or_else(unavailable) {
-                Verdict::Allowed(permit) => permit,
-                Verdict::Denied(denial) => return Ok(denial.response.map(AuthorizedBody::from)),
-                Verdict::Unavailable(outage) => {
-                    authorizer.report_error(&outage.cause);
-                    return Ok(outage.response.map(AuthorizedBody::from));
-                }
+            let (body, decision) = admit(&authorizer, request, rewritten, body).await;
+            let mut permit = match decision {
+                Ok(permit) => permit,
+                Err(response) => return Ok(response.map(AuthorizedBody::from)),
             };
-            applied.add_to(&mut parts.extensions, &permit);
+            question.add_to(&mut parts.extensions, &mut permit, nesting);
             parts.extensions.insert(permit.identity().clone());
             if let Some(outer) = parts.extensions.insert(Admission::clone(&permit)) {
                 permit.set_outer(outer);
             }
-            let is_head = parts.method == http::Method::HEAD;
+            let method = parts.method.clone();
             match inner.call(Request::from_parts(parts, body)).await {
-                Ok(mut response) => {
-                    add_headers(response.headers_mut(), &permit.headers());
-                    Ok(AuthorizedBody::attach(response, permit, is_head).await)
-                }
+                Ok(response) => Ok(respond(&authorizer, &method, response, permit).await),
                 Err(error) => {
                     permit.fail().await;
                     Err(error)
@@ -192,6 +195,85 @@ where
             }
         })
     }
+}
+
+/// Returns the body, with the permit or the response to send.
+#[cfg_attr(not(feature = "axum"), expect(unused_mut, reason = "only axum's body is read"))]
+async fn admit<In: Send + 'static>(
+    authorizer: &impl Authorize,
+    request: auth::Request,
+    rewritten: Option<String>,
+    mut body: In,
+) -> (In, Result<Permit, Response<Bytes>>) {
+    let is_grpc = auth::is_grpc(&request.message);
+    let decision = std::pin::pin!(decide(authorizer, request, rewritten));
+    #[cfg(feature = "axum")]
+    let Some(decision) = in_axum::unless_upload_breaks(&mut body, decision).await else {
+        return (body, Err(auth::error_response(StatusCode::BAD_REQUEST, is_grpc)));
+    };
+    #[cfg(not(feature = "axum"))]
+    let decision = decision.await;
+    let outage = match decision {
+        Ok(Verdict::Allowed(permit)) => return (body, Ok(permit)),
+        Ok(Verdict::Denied(denial)) => return (body, Err(denial.response)),
+        Ok(Verdict::Unavailable(outage)) => *outage,
+        Err(error) => Outage::new(error, is_grpc),
+    };
+    authorizer.report_error(&outage.cause);
+    (body, Err(outage.response))
+}
+
+/// The rules must hold for the path that the client sent, and for the one that selects the handler.
+async fn decide(
+    authorizer: &impl Authorize,
+    request: auth::Request,
+    rewritten: Option<String>,
+) -> Result<Verdict, Error> {
+    let again = rewritten.map(|path| (request.clone(), path));
+    let (mut first, mut again, path) = match (authorizer.authorize(request).await?, again) {
+        (Verdict::Allowed(first), Some((again, path))) => (first, again, path),
+        (verdict, _) => return Ok(verdict),
+    };
+    first.end_on_drop = End::NotStarted;
+    again.message.path = path;
+    again.message.counted.push_str(&first.counted);
+    match authorizer.authorize(again).await? {
+        Verdict::Allowed(mut second) => {
+            // An open route does not erase the sender.
+            if !second.identity().is_anonymous {
+                std::mem::swap(&mut first, &mut second);
+            }
+            first.merge(second);
+        }
+        Verdict::Denied(denial) if denial.reason == "no_route" => {}
+        verdict => return Ok(verdict),
+    }
+    first.end_on_drop = End::Cancelled;
+    Ok(Verdict::Allowed(first))
+}
+
+async fn respond<Out: Body<Data = Bytes>>(
+    authorizer: &impl Authorize,
+    method: &Method,
+    mut response: Response<Out>,
+    mut permit: Permit,
+) -> Response<AuthorizedBody<Out>> {
+    // RFC 9110, 7.8 and 9.3.6. The server tells no layer when such a connection closes.
+    let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS
+        || method == Method::CONNECT && response.status().is_success();
+    if is_upgrade && permit.has_slots && !permit.is_kept() {
+        let why = format!(
+            "a WebSocket would escape the concurrency limit of route `{}`; move the guard from \
+             `Admission::keep` into the socket's task",
+            permit.route()
+        );
+        authorizer.report_error(&Error::Misconfigured { what: "keep".to_owned(), why });
+        permit.end_on_drop = End::NotStarted;
+        let refusal = auth::error_response(StatusCode::INTERNAL_SERVER_ERROR, false);
+        return refusal.map(AuthorizedBody::from);
+    }
+    add_headers(response.headers_mut(), &permit.headers());
+    AuthorizedBody::attach(response, permit, is_upgrade || method == Method::HEAD).await
 }
 
 fn is_of_axum<B>() -> bool {

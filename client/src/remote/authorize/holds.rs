@@ -9,7 +9,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tollgate_proto::v1;
 
 use super::{BATCH_MAX, Client, Service, lock, settlements};
-use crate::auth::{Hold, Receipt, Settlement};
+use crate::auth::{End, Hold, Receipt, Settlement};
 use crate::{Error, Reason, clock};
 
 /// A fifth of a hold's term, so that it survives three failed renewals.
@@ -24,35 +24,39 @@ struct State {
     task: Option<JoinHandle<()>>,
 }
 
-/// A hold that is renewed until it is settled.
+/// A ticket, whose hold is renewed until it is settled.
 pub(super) struct RemoteHold {
     client: Client,
-    hold: v1::RequestHold,
+    ticket: String,
+    /// `None` if the ticket only refunds a request that does not run.
+    id: Option<String>,
     /// For a permit that is dropped on a thread without a runtime.
     runtime: Handle,
 }
 
 impl RemoteHold {
-    pub(super) fn start(client: &Client, hold: v1::RequestHold) -> Self {
+    pub(super) fn start(client: &Client, ticket: String, id: Option<String>) -> Self {
         let runtime = Handle::current();
-        let mut state = lock(&client.0.backlog.holds.0);
-        state.running.insert(hold.id.clone());
-        if state.task.as_ref().is_none_or(JoinHandle::is_finished) {
-            state.task = Some(runtime.spawn(renew_all(client.clone())));
+        if let Some(id) = &id {
+            let mut state = lock(&client.0.backlog.holds.0);
+            state.running.insert(id.clone());
+            if state.task.as_ref().is_none_or(JoinHandle::is_finished) {
+                state.task = Some(runtime.spawn(renew_all(client.clone())));
+            }
         }
-        Self { client: client.clone(), hold, runtime }
+        Self { client: client.clone(), ticket, id, runtime }
     }
 }
 
 impl Hold for RemoteHold {
-    fn reads(&self) -> &[String] {
-        &self.hold.reads
-    }
-
-    fn settle(self: Box<Self>, settlement: Settlement) -> Receipt {
-        lock(&self.client.0.backlog.holds.0).running.remove(&self.hold.id);
+    fn settle(self: Box<Self>, settlement: &Settlement) -> Option<Receipt> {
+        if let Some(id) = &self.id {
+            lock(&self.client.0.backlog.holds.0).running.remove(id);
+        } else if settlement.end != End::NotStarted {
+            return None;
+        }
         let runtime = Handle::try_current().unwrap_or(self.runtime);
-        settlements::start(self.client, &runtime, self.hold.ticket, settlement)
+        Some(settlements::start(self.client, &runtime, self.ticket, settlement.clone()))
     }
 }
 

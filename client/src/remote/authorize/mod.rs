@@ -13,7 +13,8 @@ use tollgate_proto::v1::authorization_client::AuthorizationClient;
 use tonic::transport::Channel;
 
 use self::holds::{Holds, RemoteHold};
-use self::session::{OpenCall, Session};
+pub(super) use self::session::OpenCall;
+use self::session::Session;
 use self::settlements::Settlements;
 use super::builder::clamp_timeout;
 use super::endpoint::Endpoint;
@@ -72,22 +73,27 @@ impl fmt::Debug for Backlog {
 struct Reply {
     verdict: Verdict,
     hold: Option<v1::RequestHold>,
+    refund_ticket: String,
     delay: Duration,
 }
 
 impl Authorize for Client {
     fn is_same(&self, other: &Self) -> bool {
-        std::ptr::eq(&raw const *self.0, &raw const *other.0)
+        Arc::ptr_eq(&self.0, &other.0) || self.0.balancer.is_same(&other.0.balancer)
     }
 
     async fn authorize(&self, request: Request) -> Result<Verdict, Error> {
-        let Reply { mut verdict, hold, delay } = match self.request_verdict(&request).await {
-            Ok(reply) => reply,
-            Err(error) => return Verdict::from_error(error, auth::is_grpc(&request.message)),
-        };
+        let Reply { mut verdict, hold, refund_ticket, delay } =
+            match self.request_verdict(&request).await {
+                Ok(reply) => reply,
+                Err(error) => return Verdict::from_error(error, auth::is_grpc(&request.message)),
+            };
         if let Verdict::Allowed(permit) = &mut verdict {
-            if let Some(hold) = hold {
-                permit.hold = Some(Box::new(RemoteHold::start(self, hold)));
+            if let Some(v1::RequestHold { id, ticket, reads }) = hold {
+                permit.add_hold(RemoteHold::start(self, ticket, Some(id)), reads);
+                permit.set_error_hook(&self.0.on_error);
+            } else if !refund_ticket.is_empty() {
+                permit.add_refund(RemoteHold::start(self, refund_ticket, None));
             }
             if !delay.is_zero() {
                 permit.wait_for_turn(delay).await;
@@ -129,7 +135,12 @@ impl Client {
                     outage.cause = outage.cause.in_doubt();
                 }
                 let verdict = Verdict::Unavailable(outage);
-                Ok(Reply { verdict, hold: None, delay: Duration::ZERO })
+                Ok(Reply {
+                    verdict,
+                    hold: None,
+                    refund_ticket: String::new(),
+                    delay: Duration::ZERO,
+                })
             }
         }
     }
@@ -153,6 +164,7 @@ async fn attempt(
     };
     let v1::AuthorizeResponse { retryable, in_doubt, .. } = response;
     let hold = response.hold.take();
+    let refund_ticket = std::mem::take(&mut response.refund_ticket);
     let delay = wire::duration(response.delay).unwrap_or_default();
     let retry =
         |error, is_free| Failure { error, retry: Retry::WithKey, signal: Signal::Healthy, is_free };
@@ -166,7 +178,7 @@ async fn attempt(
             *lock(last_outage) = Some(outage);
             Err(failure)
         }
-        verdict => Ok(Reply { verdict, hold, delay }),
+        verdict => Ok(Reply { verdict, hold, refund_ticket, delay }),
     }
 }
 

@@ -56,7 +56,7 @@ impl State {
 }
 
 /// A call in flight. Dropping it abandons the call if an attempt is in doubt.
-pub(super) struct OpenCall<'a> {
+pub(in crate::remote) struct OpenCall<'a> {
     client: &'a Client,
     sequence: u64,
     oldest: u64,
@@ -67,7 +67,7 @@ pub(super) struct OpenCall<'a> {
 }
 
 impl<'a> OpenCall<'a> {
-    pub(super) fn start(client: &'a Client) -> Self {
+    pub(in crate::remote) fn start(client: &'a Client) -> Self {
         let mut state = lock(&client.0.backlog.session.state);
         state.last += 1;
         let sequence = state.last;
@@ -88,6 +88,12 @@ impl<'a> OpenCall<'a> {
         }
     }
 
+    /// The idempotency key of a check, which is in doubt until it is kept.
+    pub(in crate::remote) fn check_key(&self) -> String {
+        let v1::Attempt { session, sequence, oldest, .. } = self.send();
+        format!("call:{session}:{sequence}:{oldest}")
+    }
+
     pub(super) fn on_verdict(&self) {
         self.in_doubt.fetch_sub(1, Relaxed);
     }
@@ -101,8 +107,8 @@ impl<'a> OpenCall<'a> {
         }
     }
 
-    /// Keeps the charge, because the request runs.
-    pub(super) fn keep(&self) {
+    /// Leaves nothing to abandon, because the request runs or was not charged.
+    pub(in crate::remote) fn keep(&self) {
         self.in_doubt.store(0, Relaxed);
     }
 }

@@ -14,14 +14,14 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 type Callback = dyn Fn(&Error) + Send + Sync;
 
 #[derive(Clone)]
-pub(super) struct ErrorHook(Arc<AssertUnwindSafe<Box<Callback>>>);
+pub(crate) struct ErrorHook(Arc<AssertUnwindSafe<Box<Callback>>>);
 
 impl ErrorHook {
-    pub(super) fn new(callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         Self(Arc::new(AssertUnwindSafe(Box::new(callback))))
     }
 
-    pub(super) fn report(&self, error: &Error) {
+    pub(crate) fn report(&self, error: &Error) {
         // A panic in the user's function must not end the renewal of holds.
         drop(catch_unwind(|| (self.0.0)(error)));
     }
