@@ -92,6 +92,20 @@ async fn doubtful_responses_are_unavailable_and_abandoned() {
 }
 
 #[tokio::test]
+async fn doubtful_check_is_abandoned_unless_allowed() {
+    use tollgate_client::OnUnavailable::{Allow, Deny, Error};
+
+    for (policy, abandons) in [(Error, 1), (Deny, 1), (Allow, 0)] {
+        let node = node([Action::fail(Code::Unavailable, "TIMED_OUT", None)]).await;
+        let client = builder(&node).hedging(true).on_unavailable(policy).attempts_max(1);
+        let client = client.build().unwrap();
+        drop(client.check(&Check::limit("plan")).await);
+        client.shutdown().await;
+        assert_eq!(sent::<v1::AbandonRequest>(&node, "/Abandon").len(), abandons);
+    }
+}
+
+#[tokio::test]
 async fn bad_token_is_a_final_error() {
     let node = node([Action::fail(Code::Unauthenticated, "UNAUTHENTICATED", Some("no"))]).await;
     let client = builder(&node).build().unwrap();

@@ -151,9 +151,16 @@
         - {get: /billed/ok, status: 503}
         - {get: /slots/ok, status: 503}
         - {check: {limits: [*calls, *messages], hits: 10}, json: {outcome: unavailable}}
-        - {check: {limits: [*calls], hits: 100, fail_open: true}, json: {proceed: true}}
     - {get: /slots/ok, after: 429}
-    - {totals: {calls: 100}}
+    - {totals: {calls: 0}}
+
+# In Rust, failing open is a setting of the client, which its own tests cover.
+- name: a check that fails open stays billed
+  app: proxied
+  without: [rust]
+  steps:
+    - {check: {limits: [*calls], fail_open: true}, proxy: lose_all, json: {proceed: true}}
+    - {totals: {calls: 1}}
 
 - name: a proxy's HTML page allows nothing
   app: proxied
