@@ -59,6 +59,12 @@ impl RouteLimit {
         })
     }
 
+    /// The request's values that a cost from the response reads, apart from the time.
+    pub fn price_inputs(&self, input: &LimitInput<'_>) -> Option<Vec<u8>> {
+        let timeless = LimitInput { now: Default::default(), ..*input };
+        serde_json::to_vec(&save(self.response_cost()?, &timeless)).ok()
+    }
+
     /// The slots or hits that a request holds.
     pub(super) fn held_hits(&self, input: &LimitInput<'_>) -> Result<u64, Uncounted> {
         let hits = self.cost_of(input)?;

@@ -10,7 +10,7 @@ use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-const SECTIONS: &str = r#"
+pub(super) const SECTIONS: &str = r#"
 providers:
   keys: {api_key: {}}
 authorization: {api_keys: {invalid_key_rate: 3/d}}
@@ -33,16 +33,17 @@ routes:
   - {id: free, match: {path: /free}, auth: none, limits: [slots]}
   - {id: shut, match: {path: /shut}, auth: none, direct_response: {status: 403}}
   - {id: pages, match: {path: /pages}, auth: keys, limits: [{name: plan, cost: "int(context['pages'])"}]}
+  - {id: scaled, match: {path: /scaled}, auth: keys, limits: [{name: plan, cost: "response.status * int(context['n'])"}]}
   - {id: rows, match: {path: /rows}, auth: keys, limits: [{name: plan, usage: "body:/rows", reserve: 50}]}
 "#;
 
 pub(super) const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
-const SESSION: &str = "0123456789abcdef";
+pub(super) const SESSION: &str = "0123456789abcdef";
 
 /// A node, the token of a service, and the key of its customer `acme`.
 pub(super) struct Fixture {
     pub(super) node: Tollgate,
-    address: std::net::SocketAddr,
+    pub(super) address: std::net::SocketAddr,
     pub(super) token: String,
     pub(super) key: String,
 }
@@ -56,7 +57,7 @@ impl Fixture {
     }
 
     /// Returns the body, with the call's status as `code`.
-    async fn post(&self, verb: &str, body: &Value) -> anyhow::Result<Value> {
+    pub(super) async fn post(&self, verb: &str, body: &Value) -> anyhow::Result<Value> {
         let (path, headers) = (format!("/v1/authorize{verb}"), [("authorization", &*self.token)]);
         let response = http::post(self.address, &path, &headers, body.to_string()).await?;
         let mut body: Value = serde_json::from_slice(&response.body)?;
@@ -64,7 +65,7 @@ impl Fixture {
         Ok(body)
     }
 
-    async fn authorize(&self, route: &str, mut more: Value) -> anyhow::Result<Value> {
+    pub(super) async fn authorize(&self, route: &str, mut more: Value) -> anyhow::Result<Value> {
         more["route"] = route.into();
         more["headers"] = json!({"X-Api-Key": self.key});
         self.post("", &more).await
@@ -79,7 +80,7 @@ impl Fixture {
     }
 }
 
-fn token(node: &Tollgate, permission: &str) -> anyhow::Result<String> {
+pub(super) fn token(node: &Tollgate, permission: &str) -> anyhow::Result<String> {
     let line = format!("admin token create --name app --role caller --permission {permission}");
     let created = node.run_json(&Vec::from_iter(line.split(' ')))?;
     Ok(format!("Bearer {}", created["token"].as_str().context("no token")?))
@@ -90,7 +91,7 @@ fn key(node: &Tollgate) -> anyhow::Result<String> {
     created["key"].as_str().map(str::to_owned).context("no key")
 }
 
-fn attempt(sequence: u64) -> Value {
+pub(super) fn attempt(sequence: u64) -> Value {
     json!({"can_hold": true, "attempt": {"session": SESSION, "sequence": sequence, "oldest": 1}})
 }
 
@@ -159,99 +160,6 @@ async fn retry_is_bound_to_its_call() -> anyhow::Result<()> {
     it.key = "guess".to_owned();
     ensure!(it.authorize("api", attempt(1)).await?["verdict"] == "denied");
     it.expect_bill(5)
-}
-
-#[tokio::test]
-async fn abandoned_call_keeps_nothing() -> anyhow::Result<()> {
-    let it = Fixture::start().await?;
-    for (sequence, route) in (1..).zip(["api", "slots", "rows"]) {
-        ensure!(it.authorize(route, attempt(sequence)).await?["verdict"] == "allowed");
-    }
-    let calls = json!({"session": SESSION, "sequences": [1, 2, 3, 4, 5]});
-    ensure!(it.post("/abandon", &calls).await?["code"] == 200);
-    for (sequence, route) in [(4, "api"), (5, "slots")] {
-        ensure!(it.authorize(route, attempt(sequence)).await?["verdict"] == "unavailable");
-    }
-    ensure!(it.authorize("slots", attempt(6)).await?["verdict"] == "allowed");
-    ensure!(it.authorize("api", attempt(7)).await?["statuses"][0]["remaining"] == 99);
-    it.expect_bill(1)
-}
-
-#[tokio::test]
-async fn only_its_caller_abandons_a_check() -> anyhow::Result<()> {
-    let mut it = Fixture::start().await?;
-    let (own, address) = (token(&it.node, "reset")?, it.address);
-    let check = async |sequence: u64| {
-        let subject = json!({"limit": {"name": "plan", "values": {"client": "acme"}}});
-        let body =
-            json!({"subject": subject, "idempotency_key": format!("call:{SESSION}:{sequence}:1")});
-        http::post(address, "/v1/check", &[("authorization", &*own)], body.to_string()).await
-    };
-    ensure!(check(1).await?.status == 200 && check(2).await?.status == 200);
-    for billed in [2, 1, 1] {
-        let calls = json!({"session": SESSION, "sequences": [1, 3]});
-        ensure!(it.post("/abandon", &calls).await?["code"] == 200);
-        it.expect_bill(billed)?;
-        it.token.clone_from(&own);
-    }
-    ensure!(check(3).await?.status == 503);
-    it.expect_bill(1)
-}
-
-#[tokio::test]
-async fn quota_mode_spares_no_listed_limit() -> anyhow::Result<()> {
-    let limits = "limits: {a: {limit: 1, window: 365d}, b: {limit: 9, window: 365d}}";
-    let node = Tollgate::builder()
-        .sections(&format!("ratelimit: {{quota_mode: true}}\n{limits}"))
-        .start()
-        .await?;
-    let body = json!({"subject": {"limits": [{"name": "a"}, {"name": "b"}]}});
-    for status in [200, 429] {
-        let response = http::post(node.http_addr(), "/v1/check", &[], body.to_string()).await?;
-        ensure!(response.status == status, "{response:?}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn request_counts_at_its_highest_cost() -> anyhow::Result<()> {
-    let (it, mut counted) = (Fixture::start().await?, String::new());
-    for (route, pages, billed) in
-        [("api", "", 1), ("both", "", 1), ("slots", "", 1), ("pages", "7", 7), ("pages", "3", 7)]
-    {
-        let call =
-            json!({"can_hold": true, "counted": counted, "values": {"context:pages": pages}});
-        let response = it.authorize(route, call).await?;
-        ensure!(response["verdict"] == "allowed", "{route}: {response}");
-        ensure!(response["hold"].is_object() == (route == "both"), "{route}: {response}");
-        counted.push_str(response["counted"].as_str().unwrap_or_default());
-        it.expect_bill(billed)?;
-    }
-    ensure!(it.authorize("api", json!({"counted": counted[4..]})).await?["field"] == "counted");
-    let other = it.node.run_json(&["keys", "create", "--client", "other"])?;
-    let call = json!({"route": "api", "counted": counted, "headers": {"x-api-key": other["key"]}});
-    ensure!(it.post("", &call).await?["statuses"][0]["remaining"] == 99);
-    Ok(())
-}
-
-#[tokio::test]
-async fn request_is_refunded_only_once() -> anyhow::Result<()> {
-    let it = Fixture::start().await?;
-    it.authorize("api", json!({})).await?;
-    for sequence in [1, 2] {
-        let mut refunds = vec![("/abandon", json!({"session": SESSION, "sequences": [sequence]}))];
-        for _ in 0..2 {
-            let hold = it.authorize("both", attempt(sequence)).await?["hold"].take();
-            refunds.push(("/settle", json!({"ticket": hold["ticket"], "end": "not_started"})));
-        }
-        it.expect_bill(2)?;
-        refunds.rotate_left(sequence as usize - 1);
-        for (verb, body) in refunds {
-            ensure!(it.post(verb, &body).await?["code"] == 200);
-            it.expect_bill(1)?;
-        }
-    }
-    Ok(())
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ pub(crate) mod ext_authz;
 pub(crate) mod fixture;
 mod forward_auth;
 mod from_code;
+mod from_code_bills;
 mod honest_callers;
 mod identity_headers;
 mod introspection;

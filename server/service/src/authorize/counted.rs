@@ -1,22 +1,26 @@
-//! Lets several decisions on one request count it once at each limit, at its highest cost.
+//! Lets several decisions on one request count it once at each limit, at its highest fixed
+//! cost. Each distinct cost from the response is charged besides.
 //!
 //! Nested middleware asks more than once, maybe at different nodes, so the caller carries a mark for
 //! each charge. The marks need no secret: that caller could as well not ask.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use tollgate_auth::RouteLimit;
+use tollgate_auth::{Denial, LimitInput, RouteLimit, reasons};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::key::{KeySecret, Shape};
 
 /// The context key for the marks of earlier decisions.
 pub(crate) const KEY: &str = "tollgate.counted";
 
-/// A counter's hash and its hits. Base64 pads no multiple of three, so texts can be concatenated.
+/// A counter's hash, and its hits or the hash of its price's inputs.
+/// Base64 pads no multiple of three, so texts can be concatenated.
 const MARK_BYTES: usize = 24;
 
 /// Eight routes with the most limits.
 const MARKS_MAX: usize = 256;
+
+const UNKEYED: KeySecret = KeySecret::new([0; 16]);
 
 /// The marks of a text, if it is valid.
 pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
@@ -40,26 +44,38 @@ impl Marks<'_> {
         limit: &RouteLimit,
         entries: impl Iterator<Item = Entry<'e>>,
         cost: u64,
-    ) -> Option<u64> {
+        input: &LimitInput<'_>,
+    ) -> Result<Option<u64>, Box<Denial>> {
         let price = limit.response_cost().map(|cost| cost.expression.source());
-        let mut hasher = KeySecret::new([0; 16]).hasher(price.unwrap_or_default());
+        let mut hasher = UNKEYED.hasher(price.unwrap_or_default());
         entries.for_each(|entry| hasher.entry(entry));
         let index = limit.is_shadow.into();
         let key = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index });
         let [high, low] = [key.high(), key.low()].map(u64::to_le_bytes);
         let (marks, _) = self.earlier.as_chunks::<8>().0.as_chunks::<3>();
         let own = marks.iter().filter(|mark| mark.starts_with(&[high, low]));
+        let amount = limit.price_inputs(input).map_or(cost, |it| UNKEYED.fingerprint(&it).low());
         let rest = match own.map(|[.., hits]| u64::from_le_bytes(*hits)).max() {
             None => cost,
             // A second hold would be settled with the whole usage too.
-            Some(hits) if price.is_some() || hits >= cost => return None,
+            Some(inputs) if price.is_some() && inputs != amount && !limit.is_shadow => {
+                let message = format!(
+                    "the cost of the limit `{}` reads a value that has changed since an earlier \
+                     decision on this request; apply that limit only once",
+                    limit.name
+                );
+                return Err(Box::new(Denial::with_message(reasons::INVALID_COST, &message)));
+            }
+            Some(hits) if price.is_some() || hits >= cost => return Ok(None),
             Some(hits) => cost - hits,
         };
         let mut text = [0; MARK_BYTES / 3 * 4];
-        if STANDARD.encode_slice([high, low, cost.to_le_bytes()].as_flattened(), &mut text).is_ok()
+        if STANDARD
+            .encode_slice([high, low, amount.to_le_bytes()].as_flattened(), &mut text)
+            .is_ok()
         {
             self.text.push_str(str::from_utf8(&text).unwrap_or_default());
         }
-        Some(rest)
+        Ok(Some(rest))
     }
 }

@@ -249,23 +249,22 @@ impl<'a> RequestLimits<'a> {
         input: &LimitInput<'l>,
         text: &mut String,
     ) -> Result<MatchedLimits<'l>, Box<Denial>> {
-        let mut matched = MatchedLimits::new(limits, input);
-        if let (Asker::Code(_), Step::BeforeAuth | Step::Route) = (self.asker, step) {
-            let earlier = self.request.context_value(counted::KEY).and_then(counted::decode);
-            match &mut matched {
-                Ok(all) => all.deduct(Marks { earlier: earlier.unwrap_or_default(), text }),
-                // Middleware asks again with a rewritten path, which a named route need not match.
-                Err(denial)
-                    if earlier.is_some()
-                        && self.request.context_value(ROUTE_KEY).is_some()
-                        && limits.iter().any(|it| it.is_for_other_paths(input)) =>
-                {
-                    **denial = Denial::new(reasons::NO_ROUTE);
-                }
-                Err(_) => {}
-            }
+        if !matches!((self.asker, step), (Asker::Code(_), Step::BeforeAuth | Step::Route)) {
+            return MatchedLimits::new(limits, input);
         }
-        matched
+        let earlier = self.request.context_value(counted::KEY).and_then(counted::decode);
+        match MatchedLimits::new(limits, input) {
+            Ok(all) => all.deduct(Marks { earlier: earlier.unwrap_or_default(), text }, input),
+            // Middleware asks again with a rewritten path, which a named route need not match.
+            Err(_)
+                if earlier.is_some()
+                    && self.request.context_value(ROUTE_KEY).is_some()
+                    && limits.iter().any(|it| it.is_for_other_paths(input)) =>
+            {
+                Err(Box::new(Denial::new(reasons::NO_ROUTE)))
+            }
+            denied => denied,
+        }
     }
 
     /// Denies the request if a limit on failed authentications is exhausted.

@@ -53,20 +53,25 @@ impl<'a> MatchedLimits<'a> {
     }
 
     /// Leaves out what earlier decisions on the same request have charged.
-    pub(super) fn deduct(&mut self, mut marks: Marks<'_>) {
-        let (mut start, mut kept) = (0, 0);
+    pub(super) fn deduct(
+        mut self,
+        mut marks: Marks<'_>,
+        input: &LimitInput<'_>,
+    ) -> Result<Self, Box<Denial>> {
+        let mut start = 0;
         self.held = 0;
-        self.applied.retain(|AppliedLimit { limit, cost, .. }| {
+        for applied @ AppliedLimit { limit, cost, .. } in std::mem::take(&mut self.applied) {
             let own = start..self.values.len().min(start + limit.by.len());
-            let Some(rest) = marks.add(limit, limit.entries(&self.values[own.clone()]), *cost)
-            else {
+            let entries = limit.entries(&self.values[own.clone()]);
+            let Some(cost) = marks.add(limit, entries, cost, input)? else {
                 self.values.drain(own);
-                return false;
+                continue;
             };
-            self.held |= u32::from(limit.hold.is_some()) << kept;
-            (*cost, start, kept) = (rest, own.end, kept + 1);
-            true
-        });
+            self.held |= u32::from(limit.hold.is_some()) << self.applied.len();
+            self.applied.push(AppliedLimit { cost, ..applied });
+            start = own.end;
+        }
+        Ok(self)
     }
 
     /// The ticket of a request whose holds have this ID.

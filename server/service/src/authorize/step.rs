@@ -1,13 +1,14 @@
 //! The ledger calls of one authorization, each of which has a tag of its own.
 
 use tollgate_auth::{AuthRequest, REPORTS_END_KEY};
-use tollgate_core::bill::{BillId, BillTag};
+use tollgate_core::bill::BillId;
 use tollgate_core::command::DecisionTag;
 use tollgate_core::key::ReservationId;
 use tollgate_nodes::tag_codec;
 use tollgate_telemetry::activity::Api;
 
 use super::context_keys::DECISION_KEY;
+use crate::call_session::CallIds;
 
 /// One set of limits. A retry may reach a node of another version, so the numbers stay.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,14 +18,6 @@ pub(super) enum Step {
     FailedPeek = 1,
     FailedCharge = 2,
     Route = 3,
-}
-
-/// The IDs that all attempts of one call of `Authorize` share.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CallIds {
-    pub(crate) decision: DecisionTag,
-    pub(crate) bill: BillTag,
-    pub(crate) hold: ReservationId,
 }
 
 /// Who asks for the decision, with the IDs that it has chosen outside the request's context.

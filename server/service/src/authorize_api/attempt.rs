@@ -2,25 +2,17 @@
 //!
 //! A retry may reach another version, so the derivation must never change.
 
-use tollgate_core::bill::{BillKind, BillTag};
-use tollgate_core::command::DecisionTag;
-use tollgate_core::key::KeySecret;
 use tollgate_proto::v1::{AttemptView, AuthorizeView, FieldError, FieldErrorKind};
 
 use super::Caller;
-use crate::authorize::CallIds;
-use crate::call_session::Session;
-
-/// The low bits of a decision's sequence hold the request's hash, so another request under the
-/// same sequence is another decision. The caller's sequence overflows into the session.
-const HASH_BITS: u32 = 40;
+use crate::call_session::{CallIds, Session};
 
 /// The IDs of a call that has an `attempt`.
 pub(super) fn ids(
     message: &AuthorizeView<'_>,
     caller: Caller<'_>,
 ) -> Result<Option<CallIds>, FieldError> {
-    let Some(AttemptView { session, sequence, oldest, is_retry }) = message.attempt else {
+    let Some(attempt @ AttemptView { session, sequence, oldest, .. }) = message.attempt else {
         return Ok(None);
     };
     if oldest > sequence {
@@ -28,21 +20,11 @@ pub(super) fn ids(
         return Err(fault.at("attempt.oldest"));
     }
     let session = Session::new(session, caller.token).map_err(|it| it.at("attempt.session"))?;
-    let bill = BillTag { id: session.bill(sequence), kind: BillKind::Numbered, oldest };
-    let overflow = |number: u64| number >> (u64::BITS - HASH_BITS);
-    let hash = overflow(hash_request(message, &session.0));
-    let decision = DecisionTag {
-        session: bill.id.sender.wrapping_add(overflow(sequence)),
-        sequence: sequence << HASH_BITS | hash,
-        oldest: if overflow(oldest) == overflow(sequence) { oldest << HASH_BITS } else { 0 },
-        is_retry,
-        ..DecisionTag::default()
-    };
-    Ok(Some(CallIds { decision, bill, hold: session.hold(sequence) }))
+    Ok(Some(session.ids(attempt, &canonical(message))))
 }
 
-/// Hashes all that can change the decision, each part with its length.
-fn hash_request(message: &AuthorizeView<'_>, key: &KeySecret) -> u64 {
+/// All that can change the decision, each part with its length.
+fn canonical(message: &AuthorizeView<'_>) -> Vec<u8> {
     let AuthorizeView { route, method, scheme, host, path, ip, certificate, .. } = message;
     let mut bytes = Vec::with_capacity(1_024);
     let mut add = |part: &[u8]| {
@@ -61,5 +43,5 @@ fn hash_request(message: &AuthorizeView<'_>, key: &KeySecret) -> u64 {
     if !message.counted.is_empty() {
         add(message.counted.as_bytes());
     }
-    key.fingerprint(&bytes).low()
+    bytes
 }

@@ -11,7 +11,8 @@ use tollgate_proto::v1::{
 };
 
 use super::ends::{GRPC_STATUS, NO_HOLDS, ticket_text};
-use crate::authorize::{AuthzResult, CallIds, encode_grpc_message, is_grpc};
+use crate::authorize::{AuthzResult, encode_grpc_message, is_grpc};
+use crate::call_session::CallIds;
 use crate::holds::Ticket;
 
 /// Failures of one process, besides those of the ledger.

@@ -211,7 +211,8 @@ impl Decider {
         let atomicity = Atomicity::for_plan(plan, active.responses.modes);
         let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
         let has_local_share = options.has_local_share;
-        let may_be_billed = plan.is_billed && options.idempotency_key.is_some();
+        let is_numbered = options.bill.is_some() && !options.is_route;
+        let may_be_billed = plan.is_billed && (options.idempotency_key.is_some() || is_numbered);
         match self.execute(command, options).await {
             Ok(reply) => self.read_reply(plan, active, reply),
             // An earlier call with this key may have counted, so a denial could be false.

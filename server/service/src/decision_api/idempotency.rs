@@ -8,17 +8,20 @@ use std::future::Future;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use http::HeaderValue;
 use parking_lot::Mutex;
 use prost::Message;
-use tollgate_core::command::Idempotency;
+use tollgate_core::command::{DecisionTag, Idempotency};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::idempotency::{
     IdempotencyBounds, IdempotencyError, IdempotencyKey, ResponseCache,
 };
 use tollgate_core::key::{Fingerprint, KeySecret, Shape};
 use tollgate_core::time::LogTime;
+use tollgate_proto::v1::CheckRequest;
 
 use super::{CallContext, DecisionApi, DecisionApiError};
+use crate::call_session::ids_of_check;
 use crate::decide::{CallOptions, DecideError};
 use crate::ledger::{KeyLog, KeyState};
 
@@ -117,6 +120,25 @@ impl DecisionApi {
         let may_bill = verb != "reserve" && decider.active().has_long_term;
         let log = decider.ledger().keys.as_deref().filter(|_| may_bill);
         self.idempotent_local(key, fingerprint, log, || execute(call.options()))
+    }
+
+    /// Makes a check with a numbered key refundable. It also counts once however late an attempt
+    /// arrives, as from an agent that was frozen for longer than a key lasts.
+    pub(super) fn tag_numbered(
+        &self,
+        check: &CheckRequest,
+        call: CallContext<'_>,
+        options: &mut CallOptions,
+    ) {
+        let token = call.authorization.map_or(&[][..], HeaderValue::as_bytes);
+        let decider = &self.shared.decider;
+        let Some(ids) = ids_of_check(check, token).filter(|_| decider.deduplicates()) else {
+            return;
+        };
+        options.bill = decider.active().has_long_term.then_some(ids.bill);
+        // In a cluster any attempt may be a retry, which no lease or cached denial must answer.
+        let is_retry = options.idempotency_key.take().is_some();
+        options.decision = Some(DecisionTag { is_retry, ..ids.decision });
     }
 
     /// A local ledger responds immediately, so the lock is never held across a wait.

@@ -43,7 +43,6 @@ use self::idempotency::ShardedCache;
 pub use self::leases::LeaseService;
 pub(crate) use self::stream::{ResponseStream, StreamCheck};
 use crate::call_info::Deadline;
-use crate::call_session::bill_of_key;
 use crate::decide::{CallOptions, CallSource, DecideError, Decider};
 use crate::error::CallError;
 use crate::origin::Origin;
@@ -186,10 +185,8 @@ impl DecisionApi {
         let wait_max = v1::max_wait(message.max_wait.as_ref())?;
         let names_values =
             subject.is_some_and(|it| matches!(it.kind, Some(v1::subject::Kind::Limit(_))));
-        let token = call.authorization.map_or(&[][..], HeaderValue::as_bytes);
-        let bill = bill_of_key(&message.idempotency_key, token)
-            .filter(|_| self.shared.decider.active().has_long_term);
-        let options = CallOptions { bill, wait_max, names_values, ..for_subject(subject, options) };
+        let mut options = CallOptions { wait_max, names_values, ..for_subject(subject, options) };
+        self.tag_numbered(message, call, &mut options);
         self.with_request(subject, message.hits, Blocks::Apply, call, async |active, request| {
             let checked = self.shared.decider.check(active, request, options).await;
             let checked = checked.map_err(|error| charge_error(error, active, request))?;
