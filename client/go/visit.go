@@ -94,13 +94,15 @@ var warnedOfMount atomic.Bool
 func rewrittenPath(sent Request, routed *url.URL) string {
 	raw, _, _ := strings.Cut(sent.Path, "?")
 	decoded, _ := url.PathUnescape(raw)
-	switch {
-	case routed.Path == decoded, routed.Path == raw:
-	case !strings.HasSuffix(decoded, routed.Path):
-		return "/" + strings.TrimPrefix(routed.RequestURI(), "/")
-	case sent.Route == "" && !warnedOfMount.Swap(true):
-		slog.Warn("tollgate: the application removed a prefix from a path, but the whole path selects " +
-			"the route; pass Protect the route's name, or match the prefix in tollgate.yaml")
+	if routed.Path == decoded || routed.Path == raw {
+		return ""
 	}
-	return ""
+	if sent.Route == "" && !warnedOfMount.Swap(true) {
+		slog.Warn("tollgate: the application changed a path, so its router may choose another route; " +
+			"pass Protect the route's name, or match the path as sent in tollgate.yaml")
+	}
+	if strings.HasSuffix(decoded, routed.Path) {
+		return ""
+	}
+	return "/" + strings.TrimPrefix(routed.RequestURI(), "/")
 }

@@ -117,6 +117,13 @@ class NestingTest(AppTest):
         self.assertEqual(self.asked("counted"), [None, "a"] * 3)
         self.assertEqual(self.node.calls(SETTLE), [REFUND])
 
+    def test_an_optional_root_path_is_a_rewrite(self):
+        self.app.root_path = "/api"
+        self.node.on(AUTHORIZE, BILLED)
+        self.request("/ok")
+        self.request("/api/ok", raw_path=b"/%61pi/ok")
+        self.assertEqual(self.asked("path"), ["/ok", "/%61pi/ok", "/ok"])
+
     def test_a_slow_decision_reads_a_bounded_part_of_the_upload(self):
         async def main():
             inbox = asyncio.Queue()

@@ -47,12 +47,9 @@ export class Tollgate {
    */
   authorize<T>(
     request: api.AuthorizeRequest,
-    work: (admission: api.ActiveAdmission) => T,
+    work: (admission: api.Admission) => T,
   ): Promise<api.WithValue<api.Decision, T>>;
-  async authorize(
-    request: api.AuthorizeRequest,
-    work?: (admission: api.ActiveAdmission) => unknown,
-  ) {
+  async authorize(request: api.AuthorizeRequest, work?: (admission: api.Admission) => unknown) {
     if (!work) return (await this.#session.authorize(request, false)).decision;
     const admission = await this.admit(request);
     if (!admission.allowed) return admission;

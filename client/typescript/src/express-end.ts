@@ -3,7 +3,7 @@
 import type { IRoute, Request, RequestHandler, Response } from "express";
 import { toValues } from "./middleware.js";
 import { wait } from "./runtime.js";
-import type { ActiveAdmission, End, HeadersLike } from "./types.js";
+import type { Admission, End, HeadersLike } from "./types.js";
 
 /** After its connection has closed, a handler may wait for an event that never comes. */
 const HANDLER_MS = 600_000;
@@ -19,11 +19,7 @@ const calls = new WeakMap<Request, Promise<Exit>[]>();
 const wrappers = new WeakSet<RequestHandler>();
 
 /** Settles when both the response and the handlers have ended. */
-export async function settleAtEnd(
-  admission: ActiveAdmission,
-  request: Request,
-  response: Response,
-) {
+export async function settleAtEnd(admission: Admission, request: Request, response: Response) {
   const { socket } = request;
   const sent = { hasOutput: false, values: {} };
   spy(response, "write", (chunk) => (sent.hasOutput ||= chunk !== ""));

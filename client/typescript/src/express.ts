@@ -18,13 +18,12 @@ import {
   withoutOrigin,
 } from "./middleware.js";
 import { joinHeaders } from "./session.js";
-import type { ActiveAdmission, Admission } from "./types.js";
+import type { Admission } from "./types.js";
 
 declare module "http" {
   interface IncomingMessage {
     /** Tollgate's decision. It exists only behind `protect` and `protectUpgrade`. */
-    get tollgate(): ActiveAdmission;
-    set tollgate(admission: Admission);
+    tollgate: Admission;
   }
 }
 
@@ -164,11 +163,7 @@ function allHeaders({ headers, headersDistinct }: IncomingMessage) {
   return joinHeaders({ ...headers, ...Object.fromEntries(dropped) });
 }
 
-function refuse(
-  socket: Duplex,
-  method: unknown,
-  { status, headers, body }: ActiveAdmission["response"],
-) {
+function refuse(socket: Duplex, method: unknown, { status, headers, body }: Admission["response"]) {
   const all = { ...headers, connection: "close", "content-length": Buffer.byteLength(body) };
   const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
   const head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n${lines.join("")}\r\n`;

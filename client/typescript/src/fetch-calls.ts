@@ -8,8 +8,8 @@ export interface Call {
   /** The call around this one, on the same request. */
   outer: Call | undefined;
   handler: unknown;
-  /** The method and the target. */
-  line: string;
+  method: string;
+  url: URL;
   signal: AbortSignal;
   layers: Layer[];
   isRunning?: boolean;
@@ -31,18 +31,22 @@ const context = hooks?.AsyncLocalStorage && new hooks.AsyncLocalStorage<Call>();
 const calls = new WeakMap<Request, Call>();
 
 export function beginCall(request: Request, url: URL, handler: unknown): Call {
-  const line = `${request.method} ${url.pathname}${url.search}`;
+  const { method } = request;
   let { signal } = request;
   let outer = calls.get(request);
   while (outer && !outer.isRunning) outer = outer.outer;
   // A pool or a queue may run other requests in this context, so it vouches for only one copy.
   const around = context?.getStore();
-  if (around?.isRunning && around.line === line && !("isInnerRefused" in around)) outer ??= around;
+  if (around?.isRunning && around.method === method && !("isInnerRefused" in around)) {
+    // A mount removes a prefix.
+    const isMounted = url.pathname === "/" || around.url.pathname.endsWith(url.pathname);
+    if (isMounted && around.url.search === url.search) outer ??= around;
+  }
   // A request passes each handler once, so this is another one.
   for (let at = outer; at; at = at.outer) if (at.handler === handler) outer = undefined;
   if (outer) outer.isInnerRefused = true;
   if (outer && outer.signal !== signal) signal = AbortSignal.any([signal, outer.signal]);
-  return { outer, handler, line, signal, layers: [...(outer?.layers ?? [])] };
+  return { outer, handler, method, url, signal, layers: [...(outer?.layers ?? [])] };
 }
 
 export async function runCall<T>(call: Call, request: Request, work: () => T) {

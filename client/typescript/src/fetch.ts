@@ -15,7 +15,7 @@ import {
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
-import type { ActiveAdmission, End } from "./types.js";
+import type { Admission, End } from "./types.js";
 
 /** nginx's status for a client that has left. Only logs show it. */
 const CLIENT_LEFT = 499;
@@ -35,11 +35,7 @@ const READ_AHEAD_AFTER_MS = 20;
 export function protect<Req extends Request = Request, Rest extends unknown[] = []>(
   tollgate: Tollgate,
   route: string | RouteOptions<[Req, ...never[]]>,
-  handler: (
-    request: Req,
-    admission: ActiveAdmission,
-    ...rest: Rest
-  ) => Response | Promise<Response>,
+  handler: (request: Req, admission: Admission, ...rest: Rest) => Response | Promise<Response>,
 ): (request: Req, ...rest: Rest) => Promise<Response> {
   let hasLostSlot = false;
   const serve = async (call: Call, url: URL, request: Req, rest: Rest) => {
@@ -104,7 +100,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const call = beginCall(request, url, handler);
     const served = serve(call, url, request, rest);
     // A timeout between two wrappers ends the outer response early.
-    for (const at of call.outer?.layers ?? []) at.admission.keep(served);
+    for (const at of call.outer?.layers ?? []) at.admission.keep?.(served);
     return served;
   };
 }
@@ -158,7 +154,7 @@ function withHeaders(response: Response, headers: [string, string][], isDenial =
 }
 
 /** Settles before the body's end leaves, because a platform may freeze the process after it. */
-async function settleAfterBody(request: Request, response: Response, admission: ActiveAdmission) {
+async function settleAfterBody(request: Request, response: Response, admission: Admission) {
   const { status, statusText, headers, body } = response;
   const sent = { status, values: toValues("header", headers), hasOutput: false };
   // The client's leaving is the likely cause of this error, and must not make the work free.

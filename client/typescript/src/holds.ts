@@ -4,7 +4,7 @@ import { type OnError, TollgateError } from "./errors.js";
 import type { Outbox } from "./outbox.js";
 import { unref } from "./runtime.js";
 import type { Json } from "./transport.js";
-import type { ActiveAdmission, Allowed } from "./types.js";
+import type { Admission, Allowed } from "./types.js";
 
 export interface Hold {
   id: string;
@@ -34,9 +34,9 @@ export class Holds {
   }
 
   /** The admission leaves out what Tollgate would reject, because that would free nothing. */
-  open(decision: Allowed, hold: Hold | undefined, refundTicket: unknown): ActiveAdmission {
+  open(decision: Allowed, hold: Hold | undefined, refundTicket: unknown): Admission {
     if (!hold) {
-      const settle: ActiveAdmission["settle"] = async (end) => {
+      const settle: Admission["settle"] = async (end) => {
         const body = { ticket: refundTicket, end };
         refundTicket = undefined;
         if (body.ticket && end === "not_started") await this.outbox.send({ path: SETTLE, body });
@@ -54,7 +54,7 @@ export class Holds {
       if (settlement) onError(new TollgateError("late_report", message));
       return settlement !== undefined;
     };
-    const report: ActiveAdmission["report"] = ({ usage, values, status }) => {
+    const report: Admission["report"] = ({ usage, values, status }) => {
       if (isLate()) return;
       for (const name of USAGE) {
         const value = usage?.[name];
@@ -71,7 +71,7 @@ export class Holds {
       body.end ??= "cancelled";
       return (settlement ??= this.outbox.send({ path: SETTLE, body }));
     };
-    const keep: ActiveAdmission["keep"] = (work) => {
+    const keep: Admission["keep"] = (work) => {
       if (typeof work === "function")
         throw new TypeError("`keep` takes a promise; call the function");
       if (isLate()) return;
@@ -79,7 +79,7 @@ export class Holds {
       const release = () => (--kept === 0 && body.end ? send() : undefined);
       void Promise.resolve(work).then(release, release);
     };
-    const settle: ActiveAdmission["settle"] = async (end, response = {}) => {
+    const settle: Admission["settle"] = async (end, response = {}) => {
       if (body.end) return settlement;
       body.end = end;
       // What the handler has reported comes before what its response shows.

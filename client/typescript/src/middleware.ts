@@ -3,7 +3,7 @@
 import { clusters, type Tollgate } from "./client.js";
 import { RejectedError, TollgateError } from "./errors.js";
 import { joinHeaders, unavailable } from "./session.js";
-import type { ActiveAdmission, AuthorizeRequest, HeadersLike, Optional } from "./types.js";
+import type { Admission, AuthorizeRequest, HeadersLike, Optional } from "./types.js";
 
 /** The functions get the request, and in a Fetch-style handler also the platform's arguments. */
 export type RouteOptions<Args extends unknown[]> = Optional<{
@@ -24,7 +24,7 @@ type Incoming = AuthorizeRequest & { headers: Record<string, string>; path: stri
 export interface Layer {
   cluster: unknown;
   request: Incoming;
-  admission: ActiveAdmission;
+  admission: Admission;
   /** Whether a handler is known to have worked, so that a later denial refunds nothing. */
   hasWorked?: boolean;
   isKept?: boolean;
@@ -105,7 +105,7 @@ function covers(outer: Incoming, inner: Incoming): boolean {
   return describe(outer) === describe(inner) && (outer.claims === true || !inner.claims);
 }
 
-function combine(decision: ActiveAdmission, all: Layer[], own: Layer[]): ActiveAdmission {
+function combine(decision: Admission, all: Layer[], own: Layer[]): Admission {
   return {
     ...decision,
     held: own.some((at) => at.admission.held),
@@ -114,7 +114,7 @@ function combine(decision: ActiveAdmission, all: Layer[], own: Layer[]): ActiveA
       for (const at of all) at.hasWorked = true;
     },
     keep(work) {
-      for (const at of all) at.admission.keep(work);
+      for (const at of all) at.admission.keep?.(work);
       for (const at of all) at.isKept = at.hasWorked = true;
     },
     async settle(end, response) {

@@ -115,6 +115,8 @@ export type Decision = Allowed | Denied | Unavailable;
 export interface Admission extends Allowed {
   /** Records what the request cost. A later value replaces an earlier one of the same name. */
   report: (report: Report) => void;
+  /** Postpones the settlement until `work` has ended. Only a test's own admission lacks it. */
+  keep?: (work: PromiseLike<unknown>) => void;
   /** Whether the request holds slots or estimates. If not, only `not_started` needs a `settle`. */
   held: boolean;
   /**
@@ -122,12 +124,6 @@ export interface Admission extends Allowed {
    * counts, and none rejects. A failure costs its estimate only if the response `hasOutput`.
    */
   settle: (end: End, response?: Omit<Report, "usage"> & { hasOutput?: boolean }) => Promise<void>;
-}
-
-/** An admission from the client. One that a test builds needs no `keep`. */
-export interface ActiveAdmission extends Admission {
-  /** Postpones the settlement until `work` has resolved or rejected. */
-  keep: (work: PromiseLike<unknown>) => void;
 }
 
 /** How a request ended. */

@@ -185,3 +185,11 @@ test("a WebSocket keeps its slot, or is refused", async (t) => {
   for (const status of [101, 500])
     assert.equal((await unkept(request({ headers: { upgrade: "websocket" } }))).status, status);
 });
+
+test("a mounted copy counts with its request", async (t) => {
+  const { tollgate, calls } = await setup(t, { authorize: { ...HELD, counted: "a" } });
+  const inner = protect(tollgate, "api", () => new Response());
+  const mount = protect(tollgate, "api", (outer) => inner(new Request("http://a/x", outer)));
+  await mount(new Request("http://a/mount/x"));
+  assert.equal(calls("authorize")[1].counted, "a");
+});

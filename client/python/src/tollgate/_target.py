@@ -17,9 +17,19 @@ class Target:
         # A subrequest may have its parent's `raw_path` and `endpoint`.
         self.sent_path = routed_path(scope) if is_subrequest else raw_path(scope)
         self._parent_handler = scope.get("endpoint")
+        self._optional_prefix = encode(getattr(scope.get("app"), "root_path", "").rstrip("/"))
         # Routers write their choice into this.
         self.router_scope = scope
         self._final: object = None
+
+    def handled_path(self, scope: Scope) -> str:
+        """`FastAPI(root_path=…)` serves each handler with that prefix and without it."""
+        path = routed_path(scope)
+        if not self._optional_prefix:
+            return path
+        plain = encode(unquote(path))
+        has_prefix = plain.startswith(f"{self._optional_prefix}/")
+        return plain.removeprefix(self._optional_prefix) if has_prefix else path
 
     def matches(self, scope: Scope) -> bool:
         for routed in (self.router_scope, scope):

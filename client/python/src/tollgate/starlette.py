@@ -20,7 +20,6 @@ from ._client import AsyncClient
 from ._errors import log
 from ._exchange import SCOPE_KEY, Admission, Exchange, observe, refuse
 from ._results import Decision
-from ._target import routed_path
 from ._wire import RequestParts, join_headers, parse_ip, text
 
 __all__ = ["NotAllowedError", "Protect", "TollgateMiddleware", "decision_of", "install"]
@@ -99,7 +98,8 @@ class Protect:
         exchange = request.scope[SCOPE_KEY].for_dependency(request.scope)
         exchange.is_refused = True
         decision = await self._decide(request, exchange, exchange.target.sent_path)
-        if decision and (path := routed_path(request.scope)) != exchange.target.sent_path:
+        path = exchange.target.handled_path(request.scope)
+        if decision and path != exchange.target.sent_path:
             second = await self._decide(request, exchange, path)
             # An open route does not erase the identity.
             if second.identity.provider if second else second.reason != "no_route":
