@@ -81,7 +81,7 @@ impl ReadAhead {
                 }
             }
         }
-        pending().await
+        pending::<()>().await;
     }
 }
 

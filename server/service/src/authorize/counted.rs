@@ -16,6 +16,7 @@ pub(crate) const KEY: &str = "tollgate.counted";
 /// A counter's hash, and its hits or the hash of its price's inputs.
 /// Base64 pads no multiple of three, so texts can be concatenated.
 const MARK_BYTES: usize = 24;
+pub(super) const MARK_CHARS: usize = MARK_BYTES / 3 * 4;
 
 /// Eight routes with the most limits.
 const MARKS_MAX: usize = 256;
@@ -54,7 +55,9 @@ impl Marks<'_> {
         let [high, low] = [key.high(), key.low()].map(u64::to_le_bytes);
         let (marks, _) = self.earlier.as_chunks::<8>().0.as_chunks::<3>();
         let own = marks.iter().filter(|mark| mark.starts_with(&[high, low]));
-        let amount = limit.price_inputs(input).map_or(cost, |it| UNKEYED.fingerprint(&it).low());
+        let amount = price
+            .and_then(|_| limit.price_inputs(input))
+            .map_or(cost, |it| UNKEYED.fingerprint(&it).low());
         let rest = match own.map(|[.., hits]| u64::from_le_bytes(*hits)).max() {
             None => cost,
             // A second hold would be settled with the whole usage too.
@@ -69,7 +72,7 @@ impl Marks<'_> {
             Some(hits) if price.is_some() || hits >= cost => return Ok(None),
             Some(hits) => cost - hits,
         };
-        let mut text = [0; MARK_BYTES / 3 * 4];
+        let mut text = [0; MARK_CHARS];
         if STANDARD
             .encode_slice([high, low, amount.to_le_bytes()].as_flattened(), &mut text)
             .is_ok()

@@ -7,7 +7,7 @@ use tollgate_auth::{Denial, Identity, LimitInput, RouteLimit, Uncounted};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 use tollgate_core::key::ReservationId;
 
-use super::counted::Marks;
+use super::counted::{MARK_CHARS, Marks};
 use crate::holds::Ticket;
 
 /// The limits that apply to one request, with its values for their keys.
@@ -58,6 +58,7 @@ impl<'a> MatchedLimits<'a> {
         mut marks: Marks<'_>,
         input: &LimitInput<'_>,
     ) -> Result<Self, Box<Denial>> {
+        marks.text.reserve(self.applied.len() * MARK_CHARS);
         let mut start = 0;
         self.held = 0;
         for applied @ AppliedLimit { limit, cost, .. } in std::mem::take(&mut self.applied) {

@@ -303,7 +303,6 @@ impl AuthzService {
             verdict.outcome = Err(denied.into_response(&headers));
         }
         let delay = self.throttle(authorization, request, deadline, &mut verdict, &mut headers);
-        let id = self.log.next_id();
         self.metrics.count(&verdict);
         let over = tightest.filter(|it| it.outcome.retry_after.is_some());
         let over = over.and_then(|it| it.limit_name(active));
@@ -318,7 +317,7 @@ impl AuthzService {
             quotas,
             statuses,
             counted,
-            id,
+            id: self.log.next_id(),
             authorization,
             now,
         };

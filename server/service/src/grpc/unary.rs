@@ -37,7 +37,7 @@ const AUTHORIZE: &str = "/tollgate.v1.Authorization/Authorize";
 
 /// Room for most responses of each call.
 const RATE_LIMIT_BYTES: usize = 128;
-const AUTHORIZE_BYTES: usize = 768;
+const AUTHORIZE_BYTES: usize = 1_024;
 const AUTHORIZATION_BYTES: usize = 2_048;
 
 /// A call that can be answered here.
