@@ -40,7 +40,6 @@ impl<'a> Encoder<'a> {
     }
 
     /// Appends encoded fields, or the content of a `bytes` field.
-    #[cfg(feature = "envoy")]
     #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);

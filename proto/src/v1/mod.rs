@@ -4,6 +4,7 @@
 //! Reading validates everything that the core takes for granted and says which field is wrong. A
 //! message that fails here costs its own call and nothing else.
 
+mod authorize_response;
 mod authorize_view;
 mod duration;
 mod error;

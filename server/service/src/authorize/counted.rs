@@ -6,9 +6,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use smallvec::SmallVec;
 use tollgate_auth::{Denial, LimitInput, RouteLimit, reasons};
 use tollgate_core::descriptor::Entry;
-use tollgate_core::key::{KeySecret, Shape};
+use tollgate_core::key::KeySecret;
 
 /// The context key for the marks of earlier decisions.
 pub(crate) const KEY: &str = "tollgate.counted";
@@ -48,10 +49,13 @@ impl Marks<'_> {
         input: &LimitInput<'_>,
     ) -> Result<Option<u64>, Box<Denial>> {
         let price = limit.response_cost().map(|cost| cost.expression.source());
-        let mut hasher = UNKEYED.hasher(price.unwrap_or_default());
-        entries.for_each(|entry| hasher.entry(entry));
-        let index = limit.is_shadow.into();
-        let key = hasher.finish(Shape { algorithm: 0, window_nanos: 0, index });
+        // One write, because SipHash is slow for many short ones. No text has the byte 0xff.
+        let mut bytes = SmallVec::<[u8; 128]>::from_slice(&[limit.is_shadow.into()]);
+        for text in entries.map(|entry| entry.value).chain(price) {
+            bytes.extend_from_slice(text.as_bytes());
+            bytes.push(0xff);
+        }
+        let key = UNKEYED.fingerprint(&bytes);
         let [high, low] = [key.high(), key.low()].map(u64::to_le_bytes);
         let (marks, _) = self.earlier.as_chunks::<8>().0.as_chunks::<3>();
         let own = marks.iter().filter(|mark| mark.starts_with(&[high, low]));

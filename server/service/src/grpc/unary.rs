@@ -8,7 +8,6 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, Method};
-use prost::Message as _;
 use tollgate_proto::grpc;
 use tollgate_proto::v1::AuthorizeView;
 use tollgate_runtime::time_slice;
@@ -37,7 +36,7 @@ const AUTHORIZE: &str = "/tollgate.v1.Authorization/Authorize";
 
 /// Room for most responses of each call.
 const RATE_LIMIT_BYTES: usize = 128;
-const AUTHORIZE_BYTES: usize = 1_024;
+const AUTHORIZE_BYTES: usize = 1_000;
 const AUTHORIZATION_BYTES: usize = 2_048;
 
 /// A call that can be answered here.
@@ -137,7 +136,7 @@ impl UnaryServices {
                 if IS_PERMITTED { Caller::permitted(headers) } else { api.admit(headers)? };
             let response = api.decide(&message, caller, call).await?;
             let mut frame = FrameBuffer::with_capacity(AUTHORIZE_BYTES);
-            response.encode_raw(frame.buffer());
+            response.write_to(frame.buffer());
             Ok(frame.finish())
         });
         let result = catch_panic_async(answer, || Err(DecisionApiError::Internal)).await;
