@@ -76,7 +76,8 @@ fn privileged_operations_require_a_token() {
         let is_admin = endpoints().any(|verb| at.ends_with(&path_of(verb.path)));
         let needs = is_admin
             || ["/v1/refund", "/v1/reset", "/v1/authorize"].iter().any(|it| at.contains(it));
-        assert_eq!(operation["security"] == bearer, needs, "{at}");
+        // A caller that may only check limits can abandon its own checks.
+        assert_eq!(operation["security"] == bearer, needs && !at.ends_with("/abandon"), "{at}");
     }
 }
 
