@@ -47,7 +47,7 @@ pub(super) struct LimitResult<'a> {
     pub(super) states: SmallVec<[LimitState<'a>; 3]>,
     /// All limits that counted, if the caller gets them.
     pub(super) statuses: Vec<v1::LimitStatus>,
-    /// Their [marks](super::counted).
+    /// The [marks](super::counted) of the limits that counted the request.
     pub(super) counted: String,
     /// Time until each of them has a hit left.
     pub(super) wait: Duration,

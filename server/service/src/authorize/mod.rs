@@ -97,7 +97,7 @@ pub struct AuthzResult<'a> {
     pub quotas: Option<Box<str>>,
     /// The state of each limit, only for `Authorize`.
     pub(crate) statuses: Vec<LimitStatus>,
-    /// Their [marks](counted).
+    /// The [marks](counted) of the limits that counted the request.
     pub(crate) counted: String,
     pub(crate) id: DecisionId,
     /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
