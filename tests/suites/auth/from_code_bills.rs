@@ -113,6 +113,20 @@ async fn nested_price_needs_the_same_values() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn rewrite_never_adds_two_prices() -> anyhow::Result<()> {
+    let it = Fixture::start().await?;
+    let call = |path, counted: &Value| {
+        json!({"can_hold": true, "counted": counted, "values": {"context:n": "1"},
+            "method": "GET", "host": "a", "path": path, "ip": "192.0.2.1"})
+    };
+    let counted = it.authorize("", call("/rows", &json!(""))).await?["counted"].take();
+    ensure!(it.authorize("", call("/rows", &counted)).await?["verdict"] == "allowed");
+    ensure!(it.authorize("", call("/scaled", &counted)).await?["reason"] == "invalid_cost");
+    ensure!(it.authorize("scaled", call("/scaled", &counted)).await?["hold"].is_object());
+    Ok(())
+}
+
+#[tokio::test]
 async fn numbered_check_outlasts_its_key() -> anyhow::Result<()> {
     let options = ClusterOptions {
         keys: "  data_dir: data\n  durability: os\n",
