@@ -39,8 +39,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, Provider, ProviderKind,
-    ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
+    AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, OTHER_PATH_KEY, Provider,
+    ProviderKind, ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateField, CertificateNames, CertificateSettings, CertificateSource, Certificates,

@@ -52,7 +52,8 @@ declare_errors! {
         /// `normalize_path` and `merge_slashes`.
         NOT_CANONICAL = 400 "not_canonical",
         /// An upstream may take the request for another route, whose limits or edits cannot be
-        /// added, or for one that does not exist. See `docs/routes.md#other-spellings`.
+        /// added, or for one that does not exist. See `docs/routes.md#other-spellings`, and
+        /// `docs/from-code.md#mounts-and-rewrites`.
         AMBIGUOUS_ROUTE = 400 "ambiguous_route",
         /// With `authorization.form_methods`, a form was not read, and its path does not allow the
         /// caller every method.

@@ -70,7 +70,10 @@ func (c *Client) authorize(
 	}
 	request.IP = plainIP(request.IP)
 	headers := joinHeaders(request.Header)
-	body := authorizeJSON{request, request.Path, headers, isScoped, isScoped, counted, c.session.begin()}
+	body := authorizeJSON{request, request.Path, "", headers, isScoped, isScoped, counted, c.session.begin()}
+	if request.Route == "" {
+		body.Other = request.mountedPath
+	}
 	var inDoubt bool
 	defer func() { c.endCall(body.Attempt.Sequence, inDoubt && !d.Allowed()) }()
 	err = c.nodes.do(ctx, call{
@@ -125,6 +128,7 @@ func undecided(d *Decision) error {
 type authorizeJSON struct {
 	Request
 	Path    string            `json:"path,omitempty"`
+	Other   string            `json:"other_path,omitempty"`
 	Headers map[string]string `json:"headers,omitempty"`
 	CanHold bool              `json:"can_hold,omitempty"`
 	CanWait bool              `json:"can_wait,omitempty"`

@@ -32,14 +32,14 @@ func (c *Client) Protect(route string, amends ...Amend) func(http.Handler) http.
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			request := NewRequest(route, r)
 			v := visit{line: r.Method + " " + request.Path, peer: r.RemoteAddr}
-			rewritten := rewrittenPath(request, r.URL)
+			rewritten, isMounted := routedPath(request.Path, r.URL)
 			for _, amend := range amends {
 				amend(&request, r)
 			}
 			// Later middleware may change the maps.
 			request.Header, request.Values = request.Header.Clone(), maps.Clone(request.Values)
 			v.request = request
-			if rewritten == "" {
+			if rewritten == "" || isMounted {
 				c.serve(w, r, v, next)
 				return
 			}

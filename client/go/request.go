@@ -22,6 +22,8 @@ type Request struct {
 	Certificate   string            `json:"certificate,omitempty"`    // the client's, verified, as PEM
 	Values        map[string]string `json:"values,omitempty"`         // by "context:NAME" or "body:/POINTER"
 	IncludeClaims bool              `json:"include_claims,omitempty"` // fills Identity.Claims
+
+	mountedPath string // Path without a prefix that the application has removed
 }
 
 // NewRequest describes r for a route. It takes the address from r.RemoteAddr, never from a header.
@@ -43,6 +45,9 @@ func NewRequest(route string, r *http.Request) Request {
 		if start := strings.IndexAny(rest, "/?"); start >= 0 {
 			request.Path += strings.TrimPrefix(rest[start:], "/")
 		}
+	}
+	if target, isMounted := routedPath(request.Path, r.URL); isMounted {
+		request.mountedPath = target
 	}
 	if r.TLS != nil {
 		request.Scheme = "https"

@@ -168,13 +168,13 @@ func TestFurtherClonesCountByThemselves(t *testing.T) {
 	expect(t, "[<nil> A <nil>]", m.fields("authorize", "counted"))
 }
 
-func TestMountWarnsOnlyWithoutName(t *testing.T) {
-	for route, want := range map[string]string{"api": "1 false", "": "1 true"} {
-		warnedOfMount.Store(false)
-		m := newMock(t, script{"authorize": {ok(allowed)}})
-		mount := http.StripPrefix("/en", m.client().ProtectFunc(route, idle))
+func TestUnnamedRouteGetsMountedPath(t *testing.T) {
+	for route, want := range map[string]string{"api": "[<nil>]", "": "[<nil> /a%2Fb?c]"} {
+		m := newMock(t, script{"authorize": {ok(billed)}})
+		protect := m.client().Protect(route)
+		mount := protect(http.StripPrefix("/en", protect(http.HandlerFunc(idle))))
 		mount.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/en/a%2Fb?c", nil))
-		expect(t, want, len(m.all("authorize")), warnedOfMount.Load())
+		expect(t, want, m.fields("authorize", "other_path"))
 	}
 }
 

@@ -3,12 +3,10 @@ package tollgate
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"net/url"
 	"reflect"
 	"slices"
 	"strings"
-	"sync/atomic"
 )
 
 // A visit is a request as one middleware sees it.
@@ -31,6 +29,9 @@ func (s *scope) decide() (*Decision, error) {
 		earlier := outer.visit.request
 		if request.Route == outer.decision.Route {
 			earlier.Route = cmp.Or(request.Route, earlier.Route)
+		}
+		if request.Route != "" {
+			earlier.mountedPath = request.mountedPath // only an unnamed route depends on it
 		}
 		// An unnamed route may turn out to be the same one.
 		if request.Route == earlier.Route || request.Route == "" {
@@ -87,22 +88,12 @@ func (n *nodes) isSameTollgate(other *nodes) bool {
 		!slices.ContainsFunc(n.endpoints, isMissing)
 }
 
-var warnedOfMount atomic.Bool
-
-// rewrittenPath returns the target that the application routes by, or "" if it has only decoded the
-// path or removed a prefix.
-func rewrittenPath(sent Request, routed *url.URL) string {
-	raw, _, _ := strings.Cut(sent.Path, "?")
+// routedPath returns the target that the application routes by, or "" if it has only decoded the path.
+func routedPath(sent string, routed *url.URL) (target string, isMounted bool) {
+	raw, _, _ := strings.Cut(sent, "?")
 	decoded, _ := url.PathUnescape(raw)
-	if routed.Path == decoded || routed.Path == raw {
-		return ""
+	if routed == nil || routed.Path == decoded || routed.Path == raw {
+		return "", false
 	}
-	if sent.Route == "" && !warnedOfMount.Swap(true) {
-		slog.Warn("tollgate: the application changed a path, so its router may choose another route; " +
-			"pass Protect the route's name, or match the path as sent in tollgate.yaml")
-	}
-	if strings.HasSuffix(decoded, routed.Path) {
-		return ""
-	}
-	return "/" + strings.TrimPrefix(routed.RequestURI(), "/")
+	return "/" + strings.TrimPrefix(routed.RequestURI(), "/"), strings.HasSuffix(decoded, routed.Path)
 }

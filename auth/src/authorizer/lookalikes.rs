@@ -12,7 +12,7 @@ use tollgate_core::time::Wall;
 
 use super::readings::{Cause, Reading};
 use super::table::Route;
-use super::{AuthVerdict, Authorizer, ROUTE_KEY};
+use super::{AuthVerdict, Authorizer, OTHER_PATH_KEY, ROUTE_KEY};
 use crate::limit::{Surcharge, merge_limits};
 use crate::{
     AuthRequest, Denial, DenialKind, Identity, LimitInput, NormalizedTarget, RouteLimit, reasons,
@@ -28,15 +28,24 @@ impl Authorizer {
         verdict: &mut AuthVerdict<'a>,
     ) -> Option<Vec<Reading<'a>>> {
         let route = verdict.outcome.as_ref().ok()?.route;
-        if !route.has_readings {
+        let other_path = match request.normalized {
+            Some(_) => None,
+            None => request.context_value(OTHER_PATH_KEY),
+        };
+        if !route.has_readings && other_path.is_none() {
             return None;
         }
-        let found = self.find_readings(route, request).map_err(|denial| verdict.deny(denial));
-        found.ok().filter(|readings| !readings.is_empty())
+        let found = self.find_readings(route, request).and_then(|mut readings| {
+            if let Some(target) = other_path {
+                readings.extend(self.readings_of_other_path(route, request, target)?);
+            }
+            Ok(readings)
+        });
+        found.map_err(|denial| verdict.deny(denial)).ok().filter(|readings| !readings.is_empty())
     }
 
     #[inline(never)]
-    fn find_readings<'a>(
+    pub(super) fn find_readings<'a>(
         &'a self,
         route: &'a Route,
         request: &AuthRequest<'a>,
@@ -169,7 +178,7 @@ fn add_guards(
     let surcharge = match cause {
         Cause::Ordinary => Surcharge::Unbilled,
         Cause::Spelling if request.method == "HEAD" && read.method == "GET" => Surcharge::Unbilled,
-        Cause::Spelling => Surcharge::All,
+        Cause::Spelling | Cause::Mount => Surcharge::All,
         Cause::UnreadForm => Surcharge::None,
     };
     let own = LimitInput { request, identity: &allowed.identity, route: &allowed.rule.id, now };

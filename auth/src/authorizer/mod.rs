@@ -16,6 +16,7 @@ mod describe;
 mod entry;
 mod guards;
 mod lookalikes;
+mod mounts;
 mod opaque_token;
 mod provider;
 #[cfg(test)]
@@ -41,6 +42,7 @@ use tollgate_runtime::boxed::out_of_line;
 
 pub use self::authorized::Authorized;
 pub use self::guards::EdgeGuards;
+pub use self::mounts::OTHER_PATH_KEY;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
 pub use self::readings::FORM_METHODS_KEY;

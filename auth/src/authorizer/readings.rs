@@ -36,6 +36,8 @@ pub(super) enum Cause {
     Ordinary,
     /// The request's spelling, or its method override.
     Spelling,
+    /// The application has removed a prefix from the path.
+    Mount,
     /// The request's form may name any method.
     UnreadForm,
 }
@@ -48,6 +50,11 @@ impl Cause {
                 reasons::UNREAD_FORM,
                 "cannot check this form for a `_method` field; send another Content-Type, such as \
                  application/json",
+            ),
+            Self::Mount => Denial::with_message(
+                reasons::AMBIGUOUS_ROUTE,
+                "the path has other rules with its mount's prefix than without, and both cannot \
+                 apply; name the route in the middleware, or let it match both paths",
             ),
             Self::Ordinary | Self::Spelling => Denial::with_message(
                 reasons::AMBIGUOUS_ROUTE,

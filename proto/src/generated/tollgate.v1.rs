@@ -1456,6 +1456,10 @@ pub struct AuthorizeRequest {
     /// request charges only what this route costs more.
     #[prost(string, tag = "14")]
     pub counted: ::prost::alloc::string::String,
+    /// The path and the query with a mount's prefix if `path` lacks it, or else without it; `*` if
+    /// the prefix is unknown. docs/from-code.md has the further guards that then apply.
+    #[prost(string, tag = "15")]
+    pub other_path: ::prost::alloc::string::String,
 }
 /// One header line.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

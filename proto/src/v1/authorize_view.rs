@@ -23,6 +23,7 @@ pub struct AuthorizeView<'a> {
     pub include_claims: bool,
     pub attempt: Option<AttemptView<'a>>,
     pub counted: &'a str,
+    pub other_path: &'a str,
 }
 
 /// A borrowed [`Attempt`](super::Attempt).
@@ -59,6 +60,7 @@ impl<'a> AuthorizeView<'a> {
                 is_retry: it.is_retry,
             }),
             counted: &message.counted,
+            other_path: &message.other_path,
         }
     }
 
@@ -81,6 +83,7 @@ impl<'a> AuthorizeView<'a> {
                 12 => view.include_claims = field.varint()? != 0,
                 13 => set_once(&mut view.attempt, attempt(field.bytes()?)?)?,
                 14 => view.counted = field.string()?,
+                15 => view.other_path = field.string()?,
                 _ => {}
             }
             Some(())
@@ -138,6 +141,7 @@ mod tests {
             include_claims: true,
             attempt: Some(Attempt { session, sequence: 300, oldest: 2, is_retry: true }),
             counted: "n".to_owned(),
+            other_path: "o".to_owned(),
         };
         let original = message.encode_to_vec();
         assert!(AuthorizeView::decode(&original).is_some());

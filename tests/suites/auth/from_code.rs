@@ -50,8 +50,12 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) async fn start() -> anyhow::Result<Self> {
+        Self::start_with(SECTIONS).await
+    }
+
+    pub(super) async fn start_with(sections: &str) -> anyhow::Result<Self> {
         let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
-        let node = node.sections(SECTIONS).start().await?;
+        let node = node.sections(sections).start().await?;
         let (token, key) = (token(&node, "authorize")?, key(&node)?);
         Ok(Self { address: node.http_addr(), node, token, key })
     }

@@ -14,6 +14,7 @@ pub(crate) mod fixture;
 mod forward_auth;
 mod from_code;
 mod from_code_bills;
+mod from_code_mounts;
 mod honest_callers;
 mod identity_headers;
 mod introspection;

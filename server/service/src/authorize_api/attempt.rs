@@ -40,8 +40,9 @@ fn canonical(message: &AuthorizeView<'_>) -> Vec<u8> {
         add(name.as_bytes());
         add(value);
     }
-    if !message.counted.is_empty() {
-        add(message.counted.as_bytes());
+    // Earlier versions lack these fields.
+    for text in [message.counted, message.other_path].into_iter().filter(|it| !it.is_empty()) {
+        add(text.as_bytes());
     }
     bytes
 }

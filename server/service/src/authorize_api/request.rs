@@ -1,8 +1,8 @@
 //! Validates an `AuthorizeRequest`, and converts it to the request that every proxy reports.
 
 use tollgate_auth::{
-    AuthRequest, BODY_KEY, FROM_CODE_KEY, Headers, REPORTS_END_KEY, ROUTE_KEY, RequestPart,
-    body_context_value,
+    AuthRequest, BODY_KEY, FROM_CODE_KEY, Headers, OTHER_PATH_KEY, REPORTS_END_KEY, ROUTE_KEY,
+    RequestPart, body_context_value,
 };
 use tollgate_edge::parse_address;
 use tollgate_proto::v1::{AuthorizeView, FieldError, FieldErrorKind};
@@ -47,7 +47,8 @@ pub(super) fn parse<'a>(
     values: &'a [(String, String)],
     authorization: &Authorization,
 ) -> Result<AuthRequest<'a>, FieldError> {
-    let AuthorizeView { route, method, scheme, host, path, ref headers, ip, .. } = *message;
+    let AuthorizeView { route, method, scheme, host, path, ref headers, ip, other_path, .. } =
+        *message;
     FieldErrorKind::check_count(HEADERS_MAX, headers.len()).map_err(|it| it.at("headers"))?;
     check_parts(message, authorization)?;
     // Frameworks add the zone to a link-local address.
@@ -58,13 +59,14 @@ pub(super) fn parse<'a>(
     if counted::decode(message.counted).is_none() {
         return Err(FieldErrorKind::Expected("the `counted` of earlier responses").at("counted"));
     }
-    let mut context = Vec::with_capacity(6 + values.len());
+    let mut context = Vec::with_capacity(7 + values.len());
     context.extend((!route.is_empty()).then_some((ROUTE_KEY, route)));
     context.push((FROM_CODE_KEY, "true"));
     context.extend(message.can_hold.then_some((REPORTS_END_KEY, "true")));
     context.extend(message.can_wait.then_some((MAY_WAIT_KEY, "true")));
     context.extend(message.can_hold.then_some((REFUNDS_KEY, "true")));
     context.extend((!message.counted.is_empty()).then_some((counted::KEY, message.counted)));
+    context.extend((!other_path.is_empty()).then_some((OTHER_PATH_KEY, other_path)));
     context.extend(values.iter().map(|(key, value)| (&**key, &**value)));
     Ok(AuthRequest {
         method,

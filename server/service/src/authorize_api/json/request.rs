@@ -48,6 +48,9 @@ pub struct Authorize {
     /// request charges only what this route costs more.
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^([0-9A-Za-z+/]{32}){0,256}$")))]
     counted: String,
+    /// The path and the query with a mount's prefix if `path` lacks it, or else without it; `*` if
+    /// the prefix is unknown. docs/from-code.md has the further guards that then apply.
+    other_path: String,
 }
 
 /// Identifies a call. Its attempts count once if they also have the same token and request.
@@ -179,6 +182,7 @@ impl Authorize {
             include_claims: self.include_claims,
             attempt: self.attempt.map(attempt),
             counted: self.counted,
+            other_path: self.other_path,
         }
     }
 }

@@ -1,0 +1,63 @@
+//! Lists the readings of a request whose application has removed a prefix from its path.
+//!
+//! Middleware cannot tell a mount from a rewrite, nor by which of the two paths the operator has
+//! written the routes. So the other path only adds guards, as another spelling does.
+
+use super::readings::{Cause, Reading};
+use super::table::Route;
+use super::{Authorizer, ROUTE_KEY, deny_ambiguous};
+use crate::{AuthRequest, Denial, RouteLimit, reasons};
+
+/// The context key for the request's target with the prefix, or without it.
+pub const OTHER_PATH_KEY: &str = "tollgate.other_path";
+
+/// The other path of a request that has lost a prefix which its middleware cannot see.
+const UNKNOWN: &str = "*";
+
+impl Authorizer {
+    /// The readings of `target`, for a request that the route `own` has allowed.
+    pub(super) fn readings_of_other_path<'a>(
+        &'a self,
+        own: &'a Route,
+        request: &AuthRequest<'a>,
+        target: &'a str,
+    ) -> Result<Vec<Reading<'a>>, Denial> {
+        if target == UNKNOWN {
+            let is_safe = request.context_value(ROUTE_KEY).is_some() && !names_path(own);
+            let message = "a mount has removed an unknown prefix from the path, on which the rules \
+                           depend; pass the middleware the request with its whole path";
+            let refusal = || Denial::with_message(reasons::AMBIGUOUS_ROUTE, message);
+            return is_safe.then(Vec::new).ok_or_else(refusal);
+        }
+        let other = AuthRequest { target, ..request.clone() };
+        let (host, path) = self.normalize(&other)?;
+        let lacks_prefix = depth(target) < depth(request.target);
+        // A route that names the prefix was written for this mount.
+        if lacks_prefix && !own.matcher.path.matches(path.matched()) {
+            return Ok(Vec::new());
+        }
+        let alternatives = path.alternatives().map_err(deny_ambiguous)?;
+        let route = match self.find_rule(&other, &host, &path, &alternatives) {
+            Err(denial) if denial.reason == reasons::NO_ROUTE.name() => return Ok(Vec::new()),
+            found => found?,
+        };
+        let mut readings = self.find_readings(route, &other)?;
+        let (method, target) = (request.method, target.to_owned());
+        readings.push(Reading { route, method, target, cause: Cause::Mount });
+        // A route's own expressions are about the path as sent.
+        if lacks_prefix || !names_path(own) {
+            readings.retain(|reading| reading.route.id != own.id);
+        }
+        Ok(readings)
+    }
+}
+
+fn depth(target: &str) -> usize {
+    let path = target.split('?').next().unwrap_or_default();
+    path.split('/').filter(|segment| !segment.is_empty()).count()
+}
+
+fn names_path(route: &Route) -> bool {
+    let of_limits = route.limits.iter().flat_map(RouteLimit::expressions);
+    route.allow.iter().map(|it| &**it).chain(of_limits).any(|it| it.reads("request.path"))
+}
