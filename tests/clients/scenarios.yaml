@@ -29,6 +29,19 @@
   steps:
     - {get: /admin/ok, json: {tier: pro}}
 
+# Starlette and axum show middleware what their mounts remove, and their own tests cover nesting.
+- name: a mount hides no policy
+  without: [python, rust]
+  steps:
+    - {get: /en/admin/ok, status: 403}
+    - {get: /en/api/ok, headers: {x-ratelimit-remaining: "2"}}
+
+- name: nested middleware bills once
+  without: [python, rust]
+  steps:
+    - {get: /nested/ok, times: 3}
+    - {totals: {calls: 3}}
+
 - name: a spent plan gets 429 with headers
   steps:
     - {get: /api/ok, headers: {x-ratelimit-limit: "3", x-ratelimit-remaining: "2"}}

@@ -5,6 +5,7 @@ import { type IncomingMessage, STATUS_CODES } from "node:http";
 import { unescape } from "node:querystring";
 import type { Duplex } from "node:stream";
 import type { NextFunction, Request, Response } from "express";
+import { type Call, findOuter, shareCall } from "./calls.js";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
 import { settleAtEnd, spy, toError } from "./express-end.js";
@@ -28,6 +29,7 @@ declare module "http" {
 }
 
 const passed = new WeakMap<IncomingMessage, Layer[]>();
+const calls = new WeakMap<IncomingMessage, Call>();
 
 /**
  * Lets only allowed requests pass, with their decision in `request.tollgate`. Slots are held until
@@ -39,13 +41,12 @@ export function protect(tollgate: Tollgate, route: string | RouteOptions<[Reques
     if (response.socket === null) await once(response, "socket");
     if (response.writableEnded) return;
     const layers = layersOf(request);
+    if (!calls.has(request)) follow(request, response, layers);
     const start = layers.length;
     const left = new AbortController();
     const leave = () => {
       left.abort();
-      // Other middleware, such as an error handler, may have served the request.
-      const isServed = response.headersSent && response.statusCode < 400;
-      void refund(isServed ? layers.slice(start) : layers);
+      void refund(isServed(response) ? layers.slice(start) : layers);
     };
     if (response.destroyed || request.socket.destroyed) {
       leave();
@@ -130,6 +131,42 @@ function layersOf(request: IncomingMessage): Layer[] {
   const layers = passed.get(request) ?? [];
   passed.set(request, layers);
   return layers;
+}
+
+/** Joins a request's `layers` with those of the Fetch-style handlers around it and inside it. */
+function follow(request: Request, response: Response, layers: Layer[]): void {
+  const outer = findOuter(request);
+  const left = new AbortController();
+  const onInnerEnd = () => {
+    if (response.destroyed && call.isInnerRefused && !isServed(response)) void refund(layers);
+  };
+  const call: Call & { line: Request } = {
+    outer,
+    line: request,
+    signal: left.signal,
+    layers,
+    isRunning: true,
+    onInnerEnd,
+  };
+  calls.set(request, call);
+  if (outer) {
+    outer.isInnerRefused = false;
+    layers.unshift(...outer.layers);
+  }
+  if (response.destroyed) return;
+  const unshare = shareCall(call);
+  response.prependOnceListener("close", () => {
+    if (!response.writableEnded) left.abort();
+    unshare();
+    onInnerEnd();
+  });
+  // A Fetch-style handler may return as soon as it has passed the request on.
+  for (const at of outer?.layers ?? []) at.admission.keep?.(once(response, "close"));
+}
+
+/** Other middleware, such as an error handler, may serve a request after its refusal. */
+function isServed(response: Response): boolean {
+  return response.headersSent && response.statusCode < 400;
 }
 
 /** Returns the target that Express routes by, if more than mounts and decoding have changed it. */

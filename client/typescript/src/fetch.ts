@@ -1,16 +1,25 @@
 // A wrapper for handlers from `Request` to `Response`, as in Hono, Next.js, Deno and Bun.
 
+import {
+  beginCall,
+  type Call,
+  expectFetchHandlers,
+  parseTarget,
+  runCall,
+  sentTarget,
+} from "./calls.js";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
-import { beginCall, type Call, runCall } from "./fetch-calls.js";
 import {
   admitIncoming,
+  CALL_HEADER,
   encodeHeaders,
   type Layer,
   READ_AHEAD_BYTES,
   refund,
   type RouteOptions,
   toValues,
+  withoutOrigin,
 } from "./middleware.js";
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
@@ -27,6 +36,13 @@ const STALL_MS = 60_000;
 const CHUNK_BYTES = 1 << 16;
 /** Most decisions come sooner, and need no copy of the body. */
 const READ_AHEAD_AFTER_MS = 20;
+/** Tells Tollgate that a mount has removed a prefix which nothing shows. */
+const UNKNOWN_PATH = "*";
+
+const warned = new WeakSet<Tollgate>();
+
+// An adapter can copy a request's headers before its first handler is protected.
+expectFetchHandlers();
 
 /**
  * Runs `handler` only for allowed requests, and holds their slots until the response's body ends.
@@ -38,7 +54,9 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
   handler: (request: Req, admission: Admission, ...rest: Rest) => Response | Promise<Response>,
 ): (request: Req, ...rest: Rest) => Promise<Response> {
   let hasLostSlot = false;
-  const serve = async (call: Call, url: URL, request: Req, rest: Rest) => {
+  const isNamed = Boolean(typeof route === "string" ? route : route.route);
+  const serve = async (call: Call, request: Req, rest: Rest) => {
+    const url = new URL(request.url);
     const { layers } = call;
     const outer = [...layers];
     const wantsUpgrade = /websocket/i.test(request.headers.get("upgrade") ?? "");
@@ -50,6 +68,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       // Next.js puts its own address into the URL.
       host: request.headers.get("host") ?? url.host,
       path: request.url,
+      otherPath: pathBeforeMount(call, request, rest, isNamed ? undefined : tollgate),
       headers: joinHeaders(request.headers),
       signal: call.signal,
     }).finally(readAhead(request));
@@ -96,13 +115,43 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     }
   };
   return async (request, ...rest) => {
-    const url = new URL(request.url);
-    const call = beginCall(request, url, handler);
-    const served = serve(call, url, request, rest);
+    const call = beginCall(request, handler);
+    const served = serve(call, request, rest).finally(call.outer?.onInnerEnd);
     // A timeout between two wrappers ends the outer response early.
     for (const at of call.outer?.layers ?? []) at.admission.keep?.(served);
     return served;
   };
+}
+
+/** Returns the target as sent, if a mount has shortened it. Warns `tollgate` if one may have. */
+function pathBeforeMount(call: Call, request: Request, rest: unknown[], tollgate?: Tollgate) {
+  const sent = sentTarget(call, rest);
+  if (sent !== undefined) {
+    if (withoutOrigin(sent) === withoutOrigin(request.url)) return undefined;
+    const { pathname, search } = parseTarget(sent);
+    return pathname === new URL(request.url).pathname ? undefined : pathname + search;
+  }
+  if (hasPeerInBun(request, rest[0]) || !canEditHeaders(request)) return undefined;
+  // Hono's `app.mount` adds a second argument to that of Deno or Bun, and passes on both of Workers.
+  const [first, second] = rest.map((arg) => Object(arg) as object);
+  if (first && second && ("remoteAddr" in first || "requestIP" in first || "waitUntil" in second))
+    return UNKNOWN_PATH;
+  if (tollgate && !warned.has(tollgate)) {
+    warned.add(tollgate);
+    const message = "cannot see whether a mount has shortened a request's path; name the route";
+    tollgate.reportError(new TollgateError("unverified_path", message));
+  }
+  return undefined;
+}
+
+/** In Deno and Cloudflare Workers, only a copy of a request allows that. */
+function canEditHeaders({ headers }: Request): boolean {
+  try {
+    headers.delete(CALL_HEADER);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Reads a copy of a waiting request's body, until the returned function is called. */

@@ -33,6 +33,8 @@ export interface Layer {
 
 /** A server notices that a waiting client has left only after the bytes that it has sent. */
 export const READ_AHEAD_BYTES = 1 << 20;
+/** Names a running request of Express for the Fetch-style handlers inside it. */
+export const CALL_HEADER = "x-tollgate-call";
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd]..:)/;
 
@@ -59,7 +61,11 @@ export async function admitIncoming<Args extends unknown[]>(
   if (outer?.values) request.values = { ...outer.values, ...request.values };
   request.path = decodeBytes(withoutOrigin(request.path));
   request.ip = parseIp((ip ? ip(...args) : (outer?.ip ?? request.ip)) ?? "") ?? outer?.ip;
+  // An outer decision may have applied that path's rules in full.
+  const hasJudged = (at: Layer) => isSameRoute(at) && at.request.path === request.otherPath;
+  if (layers.some(hasJudged)) request.otherPath = undefined;
   const { headers } = request;
+  Reflect.deleteProperty(headers, CALL_HEADER);
   for (const [name, value] of Object.entries(headers)) headers[name] = decodeBytes(value);
   if (!ip) warnOfProxy(tollgate, request);
 
@@ -100,8 +106,8 @@ export async function admitIncoming<Args extends unknown[]>(
 
 /** Whether a route's decision on `outer` also answers `inner`. */
 function covers(outer: Incoming, inner: Incoming): boolean {
-  const describe = ({ method, scheme, host, path, ip, headers, values }: Incoming) =>
-    JSON.stringify([method, scheme, host, path, ip, headers, values]);
+  const describe = ({ method, scheme, host, path, otherPath, ip, headers, values }: Incoming) =>
+    JSON.stringify([method, scheme, host, path, otherPath, ip, headers, values]);
   return describe(outer) === describe(inner) && (outer.claims === true || !inner.claims);
 }
 

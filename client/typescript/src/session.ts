@@ -42,7 +42,7 @@ export class Session {
   async authorize(request: AuthorizeRequest, canHold: boolean): Promise<Verdict> {
     const { transport, onError } = this.outbox;
     const deadline = performance.now() + transport.timeoutMs;
-    const { signal, claims, headers = {}, values, ...line } = request;
+    const { signal, claims, otherPath, headers = {}, values, ...line } = request;
     // Copies, because all attempts must be identical.
     const body = Object.assign(line, {
       headers: joinHeaders(headers),
@@ -50,6 +50,7 @@ export class Session {
       can_hold: canHold,
       can_wait: canHold,
       include_claims: claims,
+      other_path: otherPath,
       attempt: this.begin(),
     });
     const { attempt } = body;

@@ -31,6 +31,8 @@ export type AuthorizeRequest = Optional<{
   host: string;
   /** The path and the query as the client sent them, not decoded. */
   path: string;
+  /** The path and the query with a mount's prefix if `path` lacks it, or else without it. */
+  otherPath: string;
   /** The request's headers, with its credentials. */
   headers: HeadersLike;
   /** The client's IP address. */

@@ -91,7 +91,7 @@ function serveFetch(handler) {
     const headers = Object.entries(req.headersDistinct).flatMap(([name, lines]) =>
       lines.map((line) => [name, line]),
     );
-    const request = new Request(`http://${req.headers.host}${req.originalUrl}`, {
+    const request = new Request(`http://${req.headers.host}${req.url}`, {
       method: req.method,
       headers,
       signal: left.signal,
@@ -112,6 +112,9 @@ if (!handlers) throw new Error(`unknown variant ${process.argv[2]}; give express
 
 const app = express();
 for (const route of ROUTES) app.get(`/${route}/:action`, handlers(route));
+app.use("/en", serveFetch(protectFetch(tollgate, { ip }, fetchAction)));
+const inner = serveFetch(protectFetch(tollgate, "billed", fetchAction));
+app.get("/nested/ok", protect(tollgate, "billed"), inner);
 for (const [name, call] of Object.entries(calls)) {
   app.post(`/${name}`, express.json({ type: () => true }), async (req, res) => {
     try {

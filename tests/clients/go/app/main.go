@@ -33,6 +33,8 @@ func main() {
 		http.Handle("GET /"+route+"/fail", gate.ProtectFunc(route, fail))
 		http.Handle("GET /"+route+"/stream", gate.ProtectFunc(route, stream))
 	}
+	http.Handle("GET /en/", http.StripPrefix("/en", gate.ProtectFunc("", ok)))
+	http.Handle("GET /nested/ok", gate.Protect("billed")(gate.ProtectFunc("billed", ok)))
 	http.Handle("POST /check", serveJSON(gate, check))
 	http.Handle("POST /reserve", serveJSON(gate, reserve))
 	http.Handle("POST /billing", serveJSON(gate, billing))

@@ -1,0 +1,140 @@
+// Fetch-style handlers in Express and behind mounts.
+
+import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
+import { once } from "node:events";
+import { test } from "node:test";
+import express from "express";
+import { protect as protectExpress } from "tollgate-client/express";
+import { protect } from "tollgate-client/fetch";
+import { billed, DENIED, fail, HELD, listen, setup, until } from "./mock.mjs";
+
+const ok = () => new Response(null);
+const column = (calls, name) => calls.map((call) => call[name]);
+const pool = new AsyncResource("pool");
+const loseContext = (req, res, next) => pool.runInAsyncScope(next);
+const FORMS = {
+  headers: (req) => req.headers,
+  rawHeaders: ({ rawHeaders: raw }) => raw.flatMap((it, at) => (at % 2 ? [[raw[at - 1], it]] : [])),
+  headersDistinct: (req) => req.headersDistinct,
+};
+
+/** An adapter that passes neither Node's request nor a signal. */
+function adapt(handler, headersOf = FORMS.headers) {
+  return async (req, res) => {
+    const url = `http://${req.headers.host}${req.url}`;
+    const response = await handler(new Request(url, { headers: headersOf(req) }));
+    res.writeHead(response.status).end(await response.text());
+  };
+}
+
+test("a wrapper inside Express continues its request", async (t) => {
+  for (const headersOf of Object.values(FORMS)) {
+    const authorize = (count) => (count === 1 ? { ...HELD, counted: "c1" } : billed(count));
+    const { tollgate, calls, first } = await setup(t, { authorize });
+    const inner = protect(tollgate, "b", (_, { report }) => ok(report({ usage: { input: 3 } })));
+    const handlers = [protectExpress(tollgate, "api"), loseContext, adapt(inner, headersOf)];
+    const { url } = await listen(t, express().use("/v1", handlers));
+    await fetch(`${url}/v1/a?b`, { headers: { "x-tollgate-call": "forged" } });
+    assert.deepEqual(column(calls("authorize"), "counted"), [undefined, "c1"]);
+    assert.deepEqual(column(calls("authorize"), "other_path"), [undefined, "/v1/a?b"]);
+    assert.ok(calls("authorize").every(({ headers }) => !headers["x-tollgate-call"]));
+    assert.deepEqual((await first("settle")).usage, { input: 3 });
+  }
+});
+
+test("a wrapper's denial refunds Express", async (t) => {
+  const authorize = (count) => (count === 1 ? billed(1) : DENIED);
+  const { tollgate, first } = await setup(t, { authorize });
+  const handlers = [protectExpress(tollgate, "api"), adapt(protect(tollgate, "b", fail))];
+  const { url } = await listen(t, express().use(handlers));
+  assert.equal((await fetch(url)).status, 429);
+  assert.deepEqual(await first("settle"), { ticket: "r1", end: "not_started" });
+});
+
+test("a client that leaves before the wrapper pays nothing", async (t) => {
+  const { tollgate, calls, first } = await setup(t, { authorize: billed });
+  const left = new AbortController();
+  const leave = (req, res, next) => {
+    void once(res, "close").then(() => next());
+    left.abort();
+  };
+  const handlers = [protectExpress(tollgate, "api"), leave, adapt(protect(tollgate, "b", fail))];
+  const { url } = await listen(t, express().use(handlers));
+  await assert.rejects(fetch(url, { signal: left.signal }));
+  assert.deepEqual(await first("settle"), { ticket: "r1", end: "not_started" });
+  assert.equal(calls("authorize").length, 1);
+});
+
+test("a subrequest with copied headers counts by itself", async (t) => {
+  const { tollgate, calls } = await setup(t, { authorize: billed });
+  const inner = protect(tollgate, "api", ok);
+  const other = adapt(({ headers }) => inner(new Request("http://shop/other", { headers })));
+  const { url } = await listen(t, express().use(protectExpress(tollgate, "api"), other));
+  await fetch(`${url}/a`);
+  assert.deepEqual(column(calls("authorize"), "counted"), [undefined, undefined]);
+});
+
+test("Express inside a wrapper continues its request", async (t) => {
+  const authorize = (count) => (count === 1 ? { ...HELD, counted: "c1" } : billed(count));
+  const { tollgate, calls, first } = await setup(t, { authorize });
+  const app = express().use(protectExpress(tollgate, "b"), async (req, res) => {
+    await until(() => hasReturned);
+    req.tollgate.report({ usage: { input: 3 } });
+    res.end();
+  });
+  let hasReturned = false;
+  const outer = protect(tollgate, "api", (_, __, req, res) => ok(app(req, res)));
+  const { url } = await listen(t, async (req, res) => {
+    hasReturned = Boolean(await outer(new Request(`http://shop${req.url}`), req, res));
+  });
+  await fetch(url);
+  assert.deepEqual(column(calls("authorize"), "counted"), [undefined, "c1"]);
+  assert.deepEqual((await first("settle")).usage, { input: 3 });
+});
+
+test("a mount does not hide the path as sent", async (t) => {
+  for (const [sent, seen, other] of [
+    ["/v1/admin?a", "/admin?a", "/v1/admin?a"],
+    ["/v1/%61dmin/", "/admin", "/v1/%61dmin/"],
+    ["/v1", "/", "/v1"],
+    ["/admin", "/admin", undefined],
+  ]) {
+    const { tollgate, first, errors } = await setup(t, { authorize: billed });
+    const inner = protect(tollgate, {}, ok);
+    const mount = adapt(() => inner(new Request(`http://shop${seen}`)));
+    const { url } = await listen(t, mount);
+    await fetch(url + sent);
+    const { path, other_path: otherPath } = await first("authorize");
+    assert.deepEqual([path, otherPath, errors], [seen, other, []]);
+  }
+});
+
+test("an outer decision on the whole path is enough", async (t) => {
+  for (const [route, other] of [
+    [{}, undefined],
+    ["b", "/v1/a"],
+  ]) {
+    const { tollgate, calls } = await setup(t, { authorize: billed });
+    const inner = protect(tollgate, {}, ok);
+    const outer = protect(tollgate, route, () => inner(new Request("http://shop/a")));
+    await outer(new Request("http://shop/v1/a"));
+    assert.equal(calls("authorize")[1].other_path, other);
+  }
+});
+
+test("a hidden prefix is reported", async (t) => {
+  const incoming = { method: "GET", url: "/v1/a", rawHeaders: [] };
+  for (const [args, other, warnings] of [
+    [[{ incoming }, undefined], "/v1/a", []],
+    [[{ remoteAddr: {} }, undefined], "*", []],
+    [[{ requestIP: () => null }, undefined], "*", []],
+    [[{}, { waitUntil: fail }], "*", []],
+    [[{ requestIP: () => ({}) }, undefined], undefined, []],
+    [[], undefined, ["unverified_path"]],
+  ]) {
+    const { tollgate, first, errors } = await setup(t, { authorize: billed });
+    await protect(tollgate, {}, ok)(new Request("http://shop/a"), ...args);
+    assert.deepEqual([(await first("authorize")).other_path, errors], [other, warnings]);
+  }
+});
