@@ -1,5 +1,6 @@
 // Finds out when and how a request ends, which neither Express nor Node tells middleware.
 
+import { EventEmitter } from "node:events";
 import type { IRoute, Request, RequestHandler, Response } from "express";
 import { toValues } from "./middleware.js";
 import { wait } from "./runtime.js";
@@ -18,6 +19,30 @@ type Exit = "returned" | "gave_up" | "threw";
 const calls = new WeakMap<Request, Promise<Exit>[]>();
 const wrappers = new WeakSet<RequestHandler>();
 
+/** The event of a response that has ended in any way. */
+export const CLOSED = Symbol("closed");
+const closed = new WeakSet<Response>();
+
+/** Emits `CLOSED`. Bun emits no `close` if a client leaves, and a mock server only `finish`. */
+export function watchClose(request: Request, response: Response): void {
+  // An adapter for AWS Lambda has only the fields of a socket.
+  const socket = request.socket instanceof EventEmitter ? request.socket : undefined;
+  const close = () => markClosed(response);
+  response.prependOnceListener("close", close).once("finish", close);
+  socket?.once("close", close);
+  response.once(CLOSED, () => socket?.off("close", close));
+}
+
+export function markClosed(response: Response, isDropped = false): void {
+  if (closed.has(response)) return;
+  closed.add(response);
+  response.emit(CLOSED, isDropped);
+}
+
+export function isClosed(response: Response): boolean {
+  return closed.has(response) || response.destroyed;
+}
+
 /** Settles when both the response and the handlers have ended. */
 export async function settleAtEnd(admission: Admission, request: Request, response: Response) {
   const { socket } = request;
@@ -29,11 +54,12 @@ export async function settleAtEnd(admission: Admission, request: Request, respon
   response.setHeader("x-tollgate", "").removeHeader("x-tollgate");
   if (!calls.has(request)) watchHandlers(request);
 
-  const [end, hadHeaders] = await new Promise<[End, boolean]>((resolve) => {
-    response.prependOnceListener("close", () => {
-      const hasLeft = !response.errored && (socket.readableEnded || socket.errored);
+  const [end, hadHeaders, isBroken] = await new Promise<[End, boolean, boolean]>((resolve) => {
+    response.once(CLOSED, (isDropped: boolean) => {
+      const isBroken = isDropped || Boolean(response.errored);
+      const hasLeft = !isBroken && (socket.readableEnded || socket.errored);
       const cut = hasLeft ? "cancelled" : "failed";
-      resolve([response.writableEnded ? "complete" : cut, response.headersSent]);
+      resolve([response.writableEnded ? "complete" : cut, response.headersSent, isBroken]);
     });
   });
   // A client must not escape its limit by leaving.
@@ -42,7 +68,7 @@ export async function settleAtEnd(admission: Admission, request: Request, respon
     end !== "complete" && response.listenerCount("drain") ? CALLBACK_MS : HANDLER_MS;
   let exit;
   for (const call of calls.get(request) ?? []) exit = await wait(handlerMs, call);
-  if (exit !== "gave_up" && !response.errored)
+  if (exit !== "gave_up" && !isBroken && !response.errored)
     await wait(response.headersSent ? STREAM_MS : CALLBACK_MS, ended);
 
   let status = response.headersSent || response.writableEnded ? response.statusCode : 0;
@@ -74,7 +100,7 @@ function wrap(handler: RequestHandler): RequestHandler {
     try {
       const result = handler(request, response, next);
       await result;
-      return result instanceof Promise && response.destroyed ? "gave_up" : "returned";
+      return result instanceof Promise && isClosed(response) ? "gave_up" : "returned";
     } catch (error) {
       // An exception after the response's end changes no charge.
       const exit = response.writableEnded ? "returned" : "threw";

@@ -5,15 +5,23 @@ import { type IncomingMessage, STATUS_CODES } from "node:http";
 import { unescape } from "node:querystring";
 import type { Duplex } from "node:stream";
 import type { NextFunction, Request, Response } from "express";
-import { type Call, findOuter, shareCall } from "./calls.js";
+import { type Call, expectExpress, findAroundExpress, shareCall } from "./calls.js";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
-import { settleAtEnd, spy, toError } from "./express-end.js";
+import {
+  CLOSED,
+  isClosed,
+  markClosed,
+  settleAtEnd,
+  spy,
+  toError,
+  watchClose,
+} from "./express-end.js";
 import {
   admitIncoming,
   encodeHeaders,
   type Layer,
-  READ_AHEAD_BYTES,
+  bufferAhead,
   refund,
   type RouteOptions,
   withoutOrigin,
@@ -36,23 +44,26 @@ const calls = new WeakMap<IncomingMessage, Call>();
  * both the response and the route's handlers have ended.
  */
 export function protect(tollgate: Tollgate, route: string | RouteOptions<[Request]> = {}) {
+  expectExpress();
   const run = async (request: Request, response: Response, next: NextFunction) => {
     // A pipelined response never learns that its client has left, so it first waits for its turn.
     if (response.socket === null) await once(response, "socket");
     if (response.writableEnded) return;
     const layers = layersOf(request);
-    if (!calls.has(request)) follow(request, response, layers);
+    const outer = findAroundExpress(request);
+    if (!calls.has(request)) follow(request, response, layers, outer);
+    if (outer?.handler) takeOver(outer, request, response, layers);
     const start = layers.length;
     const left = new AbortController();
     const leave = () => {
       left.abort();
       void refund(isServed(response) ? layers.slice(start) : layers);
     };
-    if (response.destroyed || request.socket.destroyed) {
+    if (hasLeft(request, response)) {
       leave();
       return;
     }
-    response.prependOnceListener("close", leave);
+    response.prependOnceListener(CLOSED, leave);
     const { hostname, headers } = request;
     const decision = await admitIncoming(tollgate, route, [request], layers, {
       method: request.method,
@@ -64,8 +75,8 @@ export function protect(tollgate: Tollgate, route: string | RouteOptions<[Reques
       headers: allHeaders(request),
       ip: request.ip,
       signal: left.signal,
-    }).finally(readAhead(request));
-    response.off("close", leave);
+    }).finally(bufferAhead(request));
+    response.off(CLOSED, leave);
     // Other middleware, such as a timeout, may have responded meanwhile.
     if (!decision || response.headersSent) {
       leave();
@@ -133,35 +144,45 @@ function layersOf(request: IncomingMessage): Layer[] {
   return layers;
 }
 
-/** Joins a request's `layers` with those of the Fetch-style handlers around it and inside it. */
-function follow(request: Request, response: Response, layers: Layer[]): void {
-  const outer = findOuter(request);
+/** Shares a request's `layers` with the Fetch-style handlers inside Express. */
+function follow(request: Request, response: Response, layers: Layer[], outer?: Call): void {
   const left = new AbortController();
   const onInnerEnd = () => {
-    if (response.destroyed && call.isInnerRefused && !isServed(response)) void refund(layers);
+    if (isClosed(response) && call.isInnerRefused && !isServed(response)) void refund(layers);
   };
-  const call: Call & { line: Request } = {
-    outer,
-    line: request,
-    signal: left.signal,
-    layers,
-    isRunning: true,
-    onInnerEnd,
-  };
+  const { signal } = left;
+  const call: Call = { outer, line: request, incoming: request, signal, layers, onInnerEnd };
+  call.isRunning = true;
   calls.set(request, call);
-  if (outer) {
-    outer.isInnerRefused = false;
-    layers.unshift(...outer.layers);
-  }
-  if (response.destroyed) return;
+  if (hasLeft(request, response)) return;
+  watchClose(request, response);
   const unshare = shareCall(call);
-  response.prependOnceListener("close", () => {
+  response.once(CLOSED, () => {
     if (!response.writableEnded) left.abort();
     unshare();
     onInnerEnd();
   });
-  // A Fetch-style handler may return as soon as it has passed the request on.
-  for (const at of outer?.layers ?? []) at.admission.keep?.(once(response, "close"));
+}
+
+/** A Fetch-style handler around Express sees neither its response nor how long its handlers run. */
+function takeOver(outer: Call, request: Request, response: Response, layers: Layer[]): void {
+  outer.isInnerRefused = false;
+  if (outer.incoming !== request) {
+    // An adapter that has made its own request drops it after an error, and ends nothing.
+    const drop = () => markClosed(response, true);
+    outer.served?.then(({ status }) => status >= 500 && !response.headersSent && drop(), drop);
+  }
+  for (const at of outer.layers.filter((at) => !layers.includes(at))) {
+    layers.push(at);
+    if (!at.admission.held || hasLeft(request, response)) continue;
+    at.isHandedOver = true;
+    at.admission.keep?.(Promise.resolve(outer.served));
+    void settleAtEnd(at.admission, request, response);
+  }
+}
+
+function hasLeft({ socket }: Request, response: Response): boolean {
+  return isClosed(response) || socket.destroyed;
 }
 
 /** Other middleware, such as an error handler, may serve a request after its refusal. */
@@ -179,17 +200,6 @@ function rewrittenPath({ originalUrl, baseUrl, url }: Request): string | undefin
   const routed = baseUrl + withoutOrigin(url).slice(isSlashAdded ? 1 : 0);
   if ([sent, unescape(sent)].includes(pathOf(routed))) return undefined;
   return routed.replace(/[^!-~]+/g, encodeURI);
-}
-
-/** Lets the request buffer more of its body, until the returned function is called. */
-function readAhead(request: IncomingMessage) {
-  const { "content-length": length, "transfer-encoding": coding } = request.headers;
-  if (request.complete || request.httpVersionMajor !== 1 || !(length ?? coding)) return undefined;
-  const push = request.push.bind(request);
-  // Node pauses the socket when this returns false.
-  request.push = (...chunk) => push(...chunk) || request.readableLength <= READ_AHEAD_BYTES;
-  if (request.readableLength >= request.readableHighWaterMark) request.socket.resume();
-  return () => (request.push = push);
 }
 
 /** The headers as earlier middleware left them, with the lines that Node drops as duplicates. */

@@ -1,5 +1,6 @@
 // A wrapper for handlers from `Request` to `Response`, as in Hono, Next.js, Deno and Bun.
 
+import type { ServerResponse } from "node:http";
 import {
   beginCall,
   type Call,
@@ -7,12 +8,13 @@ import {
   parseTarget,
   runCall,
   sentTarget,
+  setCallHeader,
 } from "./calls.js";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
 import {
   admitIncoming,
-  CALL_HEADER,
+  bufferAhead,
   encodeHeaders,
   type Layer,
   READ_AHEAD_BYTES,
@@ -24,7 +26,7 @@ import {
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
-import type { Admission, End } from "./types.js";
+import type { Admission, End, Optional } from "./types.js";
 
 /** nginx's status for a client that has left. Only logs show it. */
 const CLIENT_LEFT = 499;
@@ -38,11 +40,22 @@ const CHUNK_BYTES = 1 << 16;
 const READ_AHEAD_AFTER_MS = 20;
 /** Tells Tollgate that a mount has removed a prefix which nothing shows. */
 const UNKNOWN_PATH = "*";
+const UNKNOWN_PATH_ADVICE =
+  "refused a `Request` whose path may lack a mount's prefix; pass the server's own request, " +
+  "and in Bun the server after it, or set `sentUrl`";
+/** Marks `RESPONSE_ALREADY_SENT` of Hono's Node server. */
+const ALREADY_SENT = "x-hono-already-sent";
 
 const warned = new WeakSet<Tollgate>();
 
 // An adapter can copy a request's headers before its first handler is protected.
 expectFetchHandlers();
+
+export type FetchOptions<Args extends unknown[]> = RouteOptions<Args> &
+  Optional<{
+    /** Returns the URL as the client sent it. Default: the one that the platform shows. */
+    sentUrl: (...args: Args) => string;
+  }>;
 
 /**
  * Runs `handler` only for allowed requests, and holds their slots until the response's body ends.
@@ -50,11 +63,11 @@ expectFetchHandlers();
  */
 export function protect<Req extends Request = Request, Rest extends unknown[] = []>(
   tollgate: Tollgate,
-  route: string | RouteOptions<[Req, ...never[]]>,
+  route: string | FetchOptions<[Req, ...never[]]>,
   handler: (request: Req, admission: Admission, ...rest: Rest) => Response | Promise<Response>,
 ): (request: Req, ...rest: Rest) => Promise<Response> {
   let hasLostSlot = false;
-  const isNamed = Boolean(typeof route === "string" ? route : route.route);
+  const options = typeof route === "string" ? { route } : route;
   const serve = async (call: Call, request: Req, rest: Rest) => {
     const url = new URL(request.url);
     const { layers } = call;
@@ -62,17 +75,24 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const wantsUpgrade = /websocket/i.test(request.headers.get("upgrade") ?? "");
     // The options may declare other arguments of the platform than the handler does.
     const args: [Req, ...never[]] = [request, ...(rest as unknown[] as never[])];
-    const decision = await admitIncoming(tollgate, route, args, layers, {
+    const sent = options.sentUrl?.(...args) ?? sentTarget(call);
+    const otherPath =
+      sent === undefined
+        ? unseenPath(tollgate, request, rest, Boolean(options.route))
+        : pathIfOther(sent, request, url);
+    const decision = await admitIncoming(tollgate, options, args, layers, {
       method: request.method,
       scheme: url.protocol.slice(0, -1),
       // Next.js puts its own address into the URL.
       host: request.headers.get("host") ?? url.host,
       path: request.url,
-      otherPath: pathBeforeMount(call, request, rest, isNamed ? undefined : tollgate),
+      otherPath,
       headers: joinHeaders(request.headers),
       signal: call.signal,
-    }).finally(readAhead(request));
+    }).finally(call.incoming ? bufferAhead(call.incoming) : readAhead(request));
     if (!decision) return new Response(null, { status: CLIENT_LEFT });
+    if (otherPath === UNKNOWN_PATH && "reason" in decision && decision.reason === "ambiguous_route")
+      tollgate.reportError(new TollgateError("unverified_path", UNKNOWN_PATH_ADVICE));
     const { status, body } = decision.response;
     const headers = encodeHeaders(decision.response.headers);
     if (!decision.allowed) return new Response(body || null, { status, headers });
@@ -90,7 +110,12 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     };
     if (call.outer) call.outer.isInnerRefused = false;
     try {
-      let response = await runCall(call, request, () => handler(request, decision, ...rest));
+      let response = await runCall(call, request, async () => {
+        const response = await handler(request, decision, ...rest);
+        if (response.headers.has(ALREADY_SENT)) settleAfterNode(call, rest[0], decision);
+        return response;
+      });
+      if (call.isDetached) return response;
       await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
       // Bun and Hono upgrade on the side, and ignore the response.
       const isUpgrade = response.status === 101 || (wantsUpgrade && response.ok && !response.body);
@@ -103,7 +128,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       }
       // Neither a WebSocket's response nor `Response.error()` can be copied.
       if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
-      return decision.held ? await settleAfterBody(request, response, decision) : response;
+      return decision.held ? await settleAfterBody(call, response, decision) : response;
     } catch (error) {
       // Frameworks send a thrown response, or the status of a thrown HTTP error.
       const status = isObject(error) ? Number(error.status ?? error.statusCode) : 500;
@@ -115,43 +140,32 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     }
   };
   return async (request, ...rest) => {
-    const call = beginCall(request, handler);
-    const served = serve(call, request, rest).finally(call.outer?.onInnerEnd);
+    const call = beginCall(request, handler, rest);
+    const served = (call.served = serve(call, request, rest).finally(call.outer?.onInnerEnd));
     // A timeout between two wrappers ends the outer response early.
     for (const at of call.outer?.layers ?? []) at.admission.keep?.(served);
     return served;
   };
 }
 
-/** Returns the target as sent, if a mount has shortened it. Warns `tollgate` if one may have. */
-function pathBeforeMount(call: Call, request: Request, rest: unknown[], tollgate?: Tollgate) {
-  const sent = sentTarget(call, rest);
-  if (sent !== undefined) {
-    if (withoutOrigin(sent) === withoutOrigin(request.url)) return undefined;
-    const { pathname, search } = parseTarget(sent);
-    return pathname === new URL(request.url).pathname ? undefined : pathname + search;
-  }
-  if (hasPeerInBun(request, rest[0]) || !canEditHeaders(request)) return undefined;
-  // Hono's `app.mount` adds a second argument to that of Deno or Bun, and passes on both of Workers.
-  const [first, second] = rest.map((arg) => Object(arg) as object);
-  if (first && second && ("remoteAddr" in first || "requestIP" in first || "waitUntil" in second))
-    return UNKNOWN_PATH;
-  if (tollgate && !warned.has(tollgate)) {
+function pathIfOther(sent: string, request: Request, url: URL): string | undefined {
+  if (withoutOrigin(sent) === withoutOrigin(request.url)) return undefined;
+  const { pathname, search } = parseTarget(sent);
+  return pathname === url.pathname ? undefined : pathname + search;
+}
+
+/** Returns `UNKNOWN_PATH` if a server has a request of its own, and this may be a copy of it. */
+function unseenPath(tollgate: Tollgate, request: Request, rest: unknown[], isNamed: boolean) {
+  if (hasPeerInBun(request, rest[0]) || !setCallHeader(request)) return undefined;
+  // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
+  const isMount = rest.length === 2 && (rest[1] === undefined || "waitUntil" in Object(rest[1]));
+  if (isMount || "Deno" in globalThis || "Bun" in globalThis) return UNKNOWN_PATH;
+  if (!isNamed && !warned.has(tollgate)) {
     warned.add(tollgate);
-    const message = "cannot see whether a mount has shortened a request's path; name the route";
+    const message = "no server shows the path as sent, so the `Request` is trusted; set `sentUrl`";
     tollgate.reportError(new TollgateError("unverified_path", message));
   }
   return undefined;
-}
-
-/** In Deno and Cloudflare Workers, only a copy of a request allows that. */
-function canEditHeaders({ headers }: Request): boolean {
-  try {
-    headers.delete(CALL_HEADER);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Reads a copy of a waiting request's body, until the returned function is called. */
@@ -159,7 +173,9 @@ function readAhead(request: Request) {
   if (request.method === "GET" || request.method === "HEAD") return undefined;
   let reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
   const read = async () => {
-    reader = request.clone().body?.getReader();
+    const { body } = request.clone();
+    // The `clone` of some polyfills shares the body.
+    if (body !== request.body) reader = body?.getReader();
     for (let size = 0; reader && size <= READ_AHEAD_BYTES;)
       size += (await reader.read()).value?.length ?? Infinity;
   };
@@ -202,28 +218,41 @@ function withHeaders(response: Response, headers: [string, string][], isDenial =
   }
 }
 
+/** Settles when Node's response closes, if Hono's server has passed it among its `bindings`. */
+function settleAfterNode(call: Call, bindings: unknown, admission: Admission): void {
+  const { outgoing } = Object(bindings) as { outgoing?: ServerResponse };
+  if (!outgoing || outgoing.destroyed) return;
+  call.isDetached = true;
+  outgoing.once("close", () => {
+    call.isRunning = false;
+    const values = toValues("header", outgoing.getHeaders());
+    const status = outgoing.headersSent ? outgoing.statusCode : undefined;
+    void admission.settle(outgoing.writableEnded ? "complete" : "cancelled", { status, values });
+  });
+}
+
 /** Settles before the body's end leaves, because a platform may freeze the process after it. */
-async function settleAfterBody(request: Request, response: Response, admission: Admission) {
+async function settleAfterBody({ line, signal }: Call, response: Response, admission: Admission) {
   const { status, statusText, headers, body } = response;
   const sent = { status, values: toValues("header", headers), hasOutput: false };
   // The client's leaving is the likely cause of this error, and must not make the work free.
-  if (request.signal.aborted && status >= 500) sent.status = 0;
+  if (signal.aborted && status >= 500) sent.status = 0;
   const reader = body?.getReader();
   let stall: ReturnType<typeof setTimeout> | undefined;
   let ending: Promise<void> | undefined;
   const finish = (end: End) => {
     clearTimeout(stall);
-    request.signal.removeEventListener("abort", cancel);
-    const settle = () => admission.settle(request.signal.aborted ? "cancelled" : end, sent);
+    signal.removeEventListener("abort", cancel);
+    const settle = () => admission.settle(signal.aborted ? "cancelled" : end, sent);
     // The source may report its usage while it stops.
     return (ending ??= wait(STALL_MS, reader?.cancel() ?? Promise.resolve()).then(settle, settle));
   };
   const cancel = () => void finish("cancelled");
-  if (!reader || request.method === "HEAD" || request.signal.aborted) {
+  if (!reader || line.method === "HEAD" || signal.aborted) {
     await finish(status === 0 ? "failed" : "complete");
     return reader ? new Response(null, { status, statusText, headers }) : response;
   }
-  request.signal.addEventListener("abort", cancel);
+  signal.addEventListener("abort", cancel);
   stall = unref(setTimeout(() => void finish("failed"), FIRST_READ_MS));
   const fail = async (error: unknown) => {
     await finish("failed");
@@ -233,7 +262,7 @@ async function settleAfterBody(request: Request, response: Response, admission: 
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>) => {
     clearTimeout(stall);
     // A body that was cut off must not look complete.
-    if (ending && !request.signal.aborted) throw new Error("the response was unread for too long");
+    if (ending && !signal.aborted) throw new Error("the response was unread for too long");
     const value = unsent ?? (await reader.read().catch(fail)).value;
     if (value === undefined) return finish("complete").then(() => controller.close());
     sent.hasOutput ||= value.length > 0;

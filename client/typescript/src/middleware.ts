@@ -1,5 +1,6 @@
 // The steps that the middleware of every framework takes before a handler.
 
+import type { IncomingMessage } from "node:http";
 import { clusters, type Tollgate } from "./client.js";
 import { RejectedError, TollgateError } from "./errors.js";
 import { joinHeaders, unavailable } from "./session.js";
@@ -29,11 +30,13 @@ export interface Layer {
   hasWorked?: boolean;
   isKept?: boolean;
   isRefunded?: boolean;
+  /** Whether Express, which runs inside the layer's handler, settles it. */
+  isHandedOver?: boolean;
 }
 
 /** A server notices that a waiting client has left only after the bytes that it has sent. */
 export const READ_AHEAD_BYTES = 1 << 20;
-/** Names a running request of Express for the Fetch-style handlers inside it. */
+/** Names a running request between Express and Fetch-style handlers. */
 export const CALL_HEADER = "x-tollgate-call";
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd]..:)/;
@@ -124,7 +127,8 @@ function combine(decision: Admission, all: Layer[], own: Layer[]): Admission {
       for (const at of all) at.isKept = at.hasWorked = true;
     },
     async settle(end, response) {
-      await Promise.all(own.map((at) => at.admission.settle(end, response)));
+      const due = own.filter((at) => !at.isHandedOver);
+      await Promise.all(due.map((at) => at.admission.settle(end, response)));
     },
   };
 }
@@ -134,6 +138,17 @@ export async function refund(layers: Layer[]): Promise<void> {
   const unused = layers.filter((at) => !at.hasWorked);
   for (const at of unused) at.isRefunded = true;
   await Promise.all(unused.map((at) => at.admission.settle("not_started")));
+}
+
+/** Lets Node's request buffer more of its body, until the returned function is called. */
+export function bufferAhead(request: IncomingMessage) {
+  const { "content-length": length, "transfer-encoding": coding } = request.headers;
+  if (request.complete || request.httpVersionMajor !== 1 || !(length ?? coding)) return undefined;
+  const push = request.push.bind(request);
+  // Node pauses the socket when this returns false.
+  request.push = (...chunk) => push(...chunk) || request.readableLength <= READ_AHEAD_BYTES;
+  if (request.readableLength >= request.readableHighWaterMark) request.socket.resume();
+  return () => (request.push = push);
 }
 
 /** Parsing a whole URL would resolve its dot segments, which Tollgate must see. */

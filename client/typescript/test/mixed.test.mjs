@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { once } from "node:events";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import express from "express";
 import { protect as protectExpress } from "tollgate-client/express";
 import { protect } from "tollgate-client/fetch";
-import { billed, DENIED, fail, HELD, listen, setup, until } from "./mock.mjs";
+import { billed, DENIED, fail, HELD, listen, setup } from "./mock.mjs";
 
 const ok = () => new Response(null);
 const column = (calls, name) => calls.map((call) => call[name]);
@@ -22,7 +23,7 @@ const FORMS = {
 /** An adapter that passes neither Node's request nor a signal. */
 function adapt(handler, headersOf = FORMS.headers) {
   return async (req, res) => {
-    const url = `http://${req.headers.host}${req.url}`;
+    const url = `http://${req.headers.host}${req.url.replace("?b", "?b=")}`;
     const response = await handler(new Request(url, { headers: headersOf(req) }));
     res.writeHead(response.status).end(await response.text());
   };
@@ -76,21 +77,66 @@ test("a subrequest with copied headers counts by itself", async (t) => {
 });
 
 test("Express inside a wrapper continues its request", async (t) => {
-  const authorize = (count) => (count === 1 ? { ...HELD, counted: "c1" } : billed(count));
-  const { tollgate, calls, first } = await setup(t, { authorize });
-  const app = express().use(protectExpress(tollgate, "b"), async (req, res) => {
-    await until(() => hasReturned);
-    req.tollgate.report({ usage: { input: 3 } });
-    res.end();
-  });
-  let hasReturned = false;
-  const outer = protect(tollgate, "api", (_, __, req, res) => ok(app(req, res)));
-  const { url } = await listen(t, async (req, res) => {
-    hasReturned = Boolean(await outer(new Request(`http://shop${req.url}`), req, res));
-  });
-  await fetch(url);
+  const sent = () => new Response(null, { headers: { "x-hono-already-sent": "true" } });
+  for (const [inner, end, usage] of [
+    [billed(2), "complete", { input: 3 }],
+    [DENIED, "not_started", undefined],
+  ]) {
+    const authorize = (count) => (count === 1 ? { ...HELD, counted: "c1" } : inner);
+    const { tollgate, calls, first } = await setup(t, { authorize });
+    let resume;
+    const pause = (req, res, next) => (resume = next);
+    const app = express().use(pause, loseContext, protectExpress(tollgate, "b"), (req, res) => {
+      req.tollgate.report({ usage: { input: 3 } });
+      res.end();
+    });
+    const outer = protect(tollgate, "api", (_, __, env) => sent(app(env.incoming, env.outgoing)));
+    const { url } = await listen(t, async (incoming, outgoing) => {
+      await outer(new Request(`http://shop${incoming.url}`), { incoming, outgoing });
+      resume();
+    });
+    await fetch(url);
+    assert.deepEqual(column(calls("authorize"), "counted"), [undefined, "c1"]);
+    const settled = await first("settle");
+    assert.deepEqual([settled.end, settled.usage], [end, usage]);
+  }
+});
+
+test("Express finds a wrapper through an adapter's own request", async (t) => {
+  const { tollgate, calls } = await setup(t, { authorize: billed });
+  const app = express().use(protectExpress(tollgate, "b"), (req, res) => res.end());
+  const { url } = await listen(t, app);
+  await protect(tollgate, "api", ({ headers }) => fetch(url, { headers }))(new Request(url));
   assert.deepEqual(column(calls("authorize"), "counted"), [undefined, "c1"]);
-  assert.deepEqual((await first("settle")).usage, { input: 3 });
+});
+
+test("a queued upload stays in Node's request", async (t) => {
+  const { tollgate } = await setup(t, { authorize: { ...HELD, delay_seconds: 0.1 } });
+  const handler = protect(tollgate, "api", async (_, __, req) => new Response(await text(req)));
+  const { url } = await listen(t, async (req, res) => {
+    const pull = (controller) => void req.on("data", (chunk) => controller.enqueue(chunk));
+    const body = new ReadableStream({ pull }, { highWaterMark: 0 });
+    const request = new Request("http://shop/", { method: "POST", body, duplex: "half" });
+    res.end(await (await handler(request, req)).text());
+  });
+  assert.equal(await (await fetch(url, { method: "POST", body: "upload" })).text(), "upload");
+});
+
+test("a response without a close event frees its slot", async (t) => {
+  const { tollgate, first } = await setup(t, { authorize: HELD });
+  const left = new AbortController();
+  const app = express().use((req, res, next) => {
+    const { emit } = res;
+    res.emit = (name, ...args) => name !== "close" && emit.call(res, name, ...args);
+    next();
+  });
+  app.get("/", protectExpress(tollgate, "api"), async (req) => {
+    left.abort();
+    await once(req.socket, "close");
+  });
+  const { url } = await listen(t, app);
+  await assert.rejects(fetch(url, { signal: left.signal }));
+  assert.equal((await first("settle")).end, "cancelled");
 });
 
 test("a mount does not hide the path as sent", async (t) => {
@@ -124,17 +170,17 @@ test("an outer decision on the whole path is enough", async (t) => {
 });
 
 test("a hidden prefix is reported", async (t) => {
-  const incoming = { method: "GET", url: "/v1/a", rawHeaders: [] };
-  for (const [args, other, warnings] of [
+  const incoming = { method: "GET", url: "/v1/a", headers: {}, rawHeaders: [] };
+  for (const [args, other, warnings, options = {}] of [
     [[{ incoming }, undefined], "/v1/a", []],
-    [[{ remoteAddr: {} }, undefined], "*", []],
     [[{ requestIP: () => null }, undefined], "*", []],
     [[{}, { waitUntil: fail }], "*", []],
     [[{ requestIP: () => ({}) }, undefined], undefined, []],
     [[], undefined, ["unverified_path"]],
+    [[], "/v1/a", [], { sentUrl: () => "http://shop/v1/a" }],
   ]) {
     const { tollgate, first, errors } = await setup(t, { authorize: billed });
-    await protect(tollgate, {}, ok)(new Request("http://shop/a"), ...args);
+    await protect(tollgate, options, ok)(new Request("http://shop/a"), ...args);
     assert.deepEqual([(await first("authorize")).other_path, errors], [other, warnings]);
   }
 });
