@@ -7,6 +7,12 @@ export function environment(name: string): string | undefined {
   return "process" in globalThis ? globalThis.process.env[name] || undefined : undefined;
 }
 
+/** Other runtimes imitate `process`. Node 20 has no `navigator`. */
+export function isNode(): boolean {
+  if ("navigator" in globalThis) return /^Node\.js\b/.test(globalThis.navigator.userAgent);
+  return "process" in globalThis && !("EdgeRuntime" in globalThis);
+}
+
 /** Lets the process exit while the timer runs. Outside Node, a timer may be a number. */
 export function unref<Timer extends number | { unref(): unknown }>(timer: Timer): Timer {
   if (typeof timer === "object") timer.unref();

@@ -1,7 +1,7 @@
 // HTTP calls with failover and retries within one deadline. Callers make them safe to repeat.
 
 import { RejectedError, TollgateError, UnavailableError } from "./errors.js";
-import { environment, wait } from "./runtime.js";
+import { environment, isNode, wait } from "./runtime.js";
 import type { TollgateOptions } from "./types.js";
 
 export type Json = Record<string, unknown>;
@@ -39,6 +39,7 @@ export class Transport {
   readonly #endpoints: string[];
   readonly #token: string;
   readonly #fetch: TollgateOptions["fetch"];
+  readonly #redirects: RequestInit;
   readonly #bytesMax: number;
   #current = 0;
 
@@ -48,6 +49,9 @@ export class Transport {
     this.#endpoints = (String(endpoints).match(/[^,\s]+/g) ?? [""]).map(parseEndpoint);
     this.#token = (options.token ?? environment(`${listener}_TOKEN`) ?? "").trim();
     this.#fetch = options.fetch;
+    // Only these two values keep Node from copying each body. Cloudflare Workers reject them.
+    const isNodes = !options.fetch && isNode();
+    this.#redirects = isNodes ? { redirect: "error", window: null } : { redirect: "manual" };
     this.#bytesMax = bytesMax;
     this.timeoutMs = options.timeoutMs ?? timeoutMs;
     // Longer timers overflow, and fire at once.
@@ -127,7 +131,7 @@ export class Transport {
   }
 
   async #send(url: string, init: RequestInit) {
-    const response = await (this.#fetch ?? fetch)(url, { ...init, redirect: "manual" });
+    const response = await (this.#fetch ?? fetch)(url, { ...init, ...this.#redirects });
     const reader = response.body?.getReader();
     const chunks = [];
     let size = 0;
@@ -176,6 +180,8 @@ function widen(this: Json, name: string, value: unknown): unknown {
 
 function networkFailure(url: string, error: unknown): UnavailableError {
   const cause = isObject(error) && isObject(error.cause) ? error.cause : error;
+  if (String(cause).endsWith("unexpected redirect"))
+    return failure("bad_response", url, "sent a redirect, which is not Tollgate's response");
   const code = isObject(cause) && typeof cause.code === "string" ? ` (${cause.code})` : "";
   return NOT_CONNECTED.test(code + String(cause))
     ? failure("unreachable", url, `accepts no connection${code}`)
