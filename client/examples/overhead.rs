@@ -1,17 +1,20 @@
-//! Compares the CPU time of `authorize` with that of the same request by the generated client.
+//! Compares the CPU time of `authorize` and the layer with that of the same request by the generated client.
 //!
 //! It needs Linux, `TOLLGATE_URL`, `TOLLGATE_TOKEN`, and an `API_KEY` for the route `api`. Only a
 //! release build gives useful numbers.
 
+use std::convert::Infallible;
 use std::env;
 use std::io::Write as _;
 use std::time::Duration;
 
 use tollgate_client::auth::{Request, Verdict};
+use tollgate_client::layer::AuthorizeLayer;
 use tollgate_client::{Authorize as _, Client};
 use tollgate_proto::v1;
 use tollgate_proto::v1::authorization_client::AuthorizationClient;
 use tonic::metadata::AsciiMetadataValue;
+use tower::{Layer as _, Service as _, ServiceExt as _, service_fn};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -36,31 +39,58 @@ async fn main() -> Result<()> {
     let bearer: AsciiMetadataValue = format!("Bearer {token}").parse()?;
     let session = format!("{:032}", std::process::id());
     let mut sequence = 0;
-    let mut by_tonic = async || {
+    let mut call = async |mut message: v1::AuthorizeRequest| {
         sequence += 1;
         let session = session.clone();
-        let mut request = tonic::Request::new(v1::AuthorizeRequest {
-            route: "api".to_owned(),
-            headers: vec![v1::Header { name: "x-api-key".to_owned(), value: key.clone().into() }],
-            can_hold: true,
-            can_wait: true,
-            attempt: Some(v1::Attempt { session, sequence, oldest: sequence, is_retry: false }),
-            ..v1::AuthorizeRequest::default()
-        });
+        message.route = "api".to_owned();
+        message.headers = vec![v1::Header { name: "x-api-key".into(), value: key.clone().into() }];
+        (message.can_hold, message.can_wait) = (true, true);
+        message.attempt =
+            Some(v1::Attempt { session, sequence, oldest: sequence, is_retry: false });
+        let mut request = tonic::Request::new(message);
         request.metadata_mut().insert("authorization", bearer.clone());
         request.set_timeout(Duration::from_secs(2));
-        Ok(bare.authorize(request).await?.get_ref().verdict() == v1::AuthorizeVerdict::Allowed)
+        bare.authorize(request).await.map(tonic::Response::into_inner)
     };
+    let mut by_tonic = async || {
+        let response = call(v1::AuthorizeRequest::default()).await?;
+        Ok(response.verdict() == v1::AuthorizeVerdict::Allowed)
+    };
+    compare("rust", &mut by_client, &mut by_tonic).await?;
 
+    let incoming = || http::Request::get("/hello").header("x-api-key", &key).body(());
+    let handler = service_fn(async |_| Ok::<_, Infallible>(http::Response::new(String::new())));
+    let mut service = AuthorizeLayer::new(client, "api").layer(handler);
+    let mut by_layer =
+        async || Ok(service.ready().await?.call(incoming()?).await?.status().is_success());
+    let mut by_hand = async || {
+        let request = incoming()?;
+        let (method, path) = (request.method().to_string(), request.uri().to_string());
+        let decision = call(v1::AuthorizeRequest { method, path, ..Default::default() }).await?;
+        let v1::HttpResponse { status, headers, .. } = decision.response.unwrap_or_default();
+        let mut response = http::Response::builder().status(u16::try_from(status)?);
+        for v1::Header { name, value } in headers {
+            response = response.header(name, value);
+        }
+        Ok(response.body(())?.status().is_success())
+    };
+    compare("rust middleware", &mut by_layer, &mut by_hand).await
+}
+
+async fn compare(
+    name: &str,
+    client: &mut impl AsyncFnMut() -> Result<bool>,
+    bare: &mut impl AsyncFnMut() -> Result<bool>,
+) -> Result<()> {
     let mut client_us = Vec::new();
     let mut bare_us = Vec::new();
     let timer = tokio::spawn(tokio::time::sleep(DURATION));
     while !timer.is_finished() {
-        client_us.push(round(&mut by_client).await?);
-        bare_us.push(round(&mut by_tonic).await?);
+        client_us.push(round(client).await?);
+        bare_us.push(round(bare).await?);
     }
     let line = serde_json::json!({
-        "name": "rust", "client_us": median(client_us), "bare_us": median(bare_us),
+        "name": name, "client_us": median(client_us), "bare_us": median(bare_us),
     });
     Ok(writeln!(std::io::stdout(), "{line}")?)
 }

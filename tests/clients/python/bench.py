@@ -1,4 +1,4 @@
-"""Compares the CPU time of `authorize` with that of the same request by httpx alone."""
+"""Compares the CPU time of `authorize` and middleware with that of a request by httpx alone."""
 
 import asyncio
 import itertools
@@ -10,7 +10,12 @@ import time
 from contextlib import aclosing, closing
 
 import httpx
+from starlette.applications import Starlette
+from starlette.middleware import Middleware
+from starlette.responses import PlainTextResponse
+from starlette.routing import Route
 from tollgate import AsyncClient, Client
+from tollgate.starlette import Protect, TollgateMiddleware, decision_of, install
 
 FORM_SECONDS = 5
 ROUND_CALLS = 50
@@ -73,6 +78,37 @@ async def asynchronous():
         await compare("python async", client, bare)
 
 
+async def serve(app):
+    """Returns the body of a response, without a server's cost."""
+    headers = [(name.encode(), value.encode()) for name, value in REQUEST["headers"].items()]
+    scope = {"type": "http", "method": "GET", "path": "/", "client": ("127.0.0.1", 1)}
+    sent = []
+
+    async def send(message):
+        sent.append(message.get("body", b""))
+
+    await app({**scope, "headers": headers}, asyncio.Event().wait, send)
+    return b"".join(sent).decode()
+
+
+async def middleware():
+    async with aclosing(AsyncClient()) as tollgate, httpx.AsyncClient(**BARE) as http:
+
+        async def hello(request):
+            return PlainTextResponse(decision_of(request).outcome)
+
+        async def by_hand(_):
+            decision = (await http.post(URL, json=body())).json()
+            return PlainTextResponse(decision["verdict"], headers=decision["response"]["headers"])
+
+        protect = [Middleware(TollgateMiddleware, protect=Protect("api"))]
+        app = Starlette(routes=[Route("/", hello, middleware=protect)])
+        install(app, tollgate)
+        bare = Starlette(routes=[Route("/", by_hand)])
+        await compare("python middleware", lambda: serve(app), lambda: serve(bare))
+
+
 if __name__ == "__main__":
     asyncio.run(blocking())
     asyncio.run(asynchronous())
+    asyncio.run(middleware())

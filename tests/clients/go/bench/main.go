@@ -1,4 +1,4 @@
-// Compares the CPU time of Authorize with that of the same request by net/http alone.
+// Compares the CPU time of Authorize and Protect with that of the same request by net/http alone.
 // It reads TOLLGATE_URL, TOLLGATE_TOKEN and API_KEY.
 package main
 
@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -35,28 +37,59 @@ func main() {
 		return string(decision.Outcome)
 	}
 	bare := newBare()
+	headers := map[string]string{"x-api-key": os.Getenv("API_KEY")}
+	compare("go", client, func() string { return bare(map[string]any{"headers": headers}).Verdict })
+
+	protected := gate.ProtectFunc("api", func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, string(tollgate.FromContext(r.Context()).Outcome))
+	})
+	byHand := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ip, _, _ := net.SplitHostPort(r.RemoteAddr)
+		d := bare(map[string]any{"method": r.Method, "host": r.Host, "path": r.RequestURI, "ip": ip, "headers": headers})
+		for name, value := range d.Response.Headers {
+			w.Header().Set(name, value)
+		}
+		io.WriteString(w, d.Verdict)
+	})
+	incoming := httptest.NewRequest(http.MethodGet, "/hello", nil)
+	incoming.Header = request.Header
+	serve := func(handler http.Handler) func() string {
+		return func() string {
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, incoming)
+			return w.Body.String()
+		}
+	}
+	compare("go middleware", serve(protected), serve(byHand))
+}
+
+func compare(name string, client, bare func() string) {
 	var clientTimes, bareTimes []float64
 	for start := time.Now(); time.Since(start) < duration; {
 		clientTimes = append(clientTimes, measure(client))
 		bareTimes = append(bareTimes, measure(bare))
 	}
-	fmt.Printf(`{"name":"go","client_us":%.1f,"bare_us":%.1f}`+"\n", median(clientTimes), median(bareTimes))
+	fmt.Printf(`{"name":%q,"client_us":%.1f,"bare_us":%.1f}`+"\n", name, median(clientTimes), median(bareTimes))
+}
+
+type bareDecision struct {
+	Verdict  string
+	Identity tollgate.Identity
+	Response struct{ Headers map[string]string }
 }
 
 // newBare returns a call that has no deadline and no retries.
-func newBare() func() string {
+func newBare() func(fields map[string]any) bareDecision {
 	url, _, _ := strings.Cut(os.Getenv("TOLLGATE_URL"), ",")
-	token, key := os.Getenv("TOLLGATE_TOKEN"), os.Getenv("API_KEY")
+	token := os.Getenv("TOLLGATE_TOKEN")
 	client := http.Client{Transport: tollgate.NewTransport()}
 	session := fmt.Sprintf("%032x", time.Now().UnixNano())
 	sequence := 0
-	return func() string {
+	return func(fields map[string]any) (decision bareDecision) {
 		sequence++
-		body, err := json.Marshal(map[string]any{
-			"route":   "api",
-			"headers": map[string]string{"x-api-key": key},
-			"attempt": map[string]any{"session": session, "sequence": sequence, "oldest": sequence},
-		})
+		fields["route"] = "api"
+		fields["attempt"] = map[string]any{"session": session, "sequence": sequence, "oldest": sequence}
+		body, err := json.Marshal(fields)
 		check(err)
 		request, err := http.NewRequest(http.MethodPost, url+"/v1/authorize", bytes.NewReader(body))
 		check(err)
@@ -69,13 +102,8 @@ func newBare() func() string {
 		defer response.Body.Close()
 		body, err = io.ReadAll(response.Body)
 		check(err)
-		var decision struct {
-			Verdict  string
-			Identity tollgate.Identity
-			Response struct{ Headers map[string]string }
-		}
 		check(json.Unmarshal(body, &decision))
-		return decision.Verdict
+		return decision
 	}
 }
 
