@@ -6,13 +6,14 @@
 use super::readings::{Cause, Reading};
 use super::table::Route;
 use super::{Authorizer, ROUTE_KEY, deny_ambiguous};
-use crate::{AuthRequest, Denial, RouteLimit, reasons};
+use crate::{AuthRequest, Denial, LimitAttribute, Location, RouteLimit, reasons};
 
 /// The context key for the request's target with the prefix, or without it.
 pub const OTHER_PATH_KEY: &str = "tollgate.other_path";
 
 /// The other path of a request that has lost a prefix which its middleware cannot see.
 const UNKNOWN: &str = "*";
+const PATH: &str = "request.path";
 
 impl Authorizer {
     /// The readings of `target`, for a request that the route `own` has allowed.
@@ -24,10 +25,7 @@ impl Authorizer {
     ) -> Result<Vec<Reading<'a>>, Denial> {
         if target == UNKNOWN {
             let is_safe = request.context_value(ROUTE_KEY).is_some() && !names_path(own);
-            let message = "a mount has removed an unknown prefix from the path, on which the rules \
-                           depend; pass the middleware the request with its whole path";
-            let refusal = || Denial::with_message(reasons::AMBIGUOUS_ROUTE, message);
-            return is_safe.then(Vec::new).ok_or_else(refusal);
+            return is_safe.then(Vec::new).ok_or_else(deny_shortened);
         }
         let other = AuthRequest { target, ..request.clone() };
         let (host, path) = self.normalize(&other)?;
@@ -41,6 +39,10 @@ impl Authorizer {
             Err(denial) if denial.reason == reasons::NO_ROUTE.name() => return Ok(Vec::new()),
             found => found?,
         };
+        // A reading cannot change a price from the response, which would read the shorter path.
+        if !lacks_prefix && prices_path(route) {
+            return Err(deny_shortened());
+        }
         let mut readings = self.find_readings(route, &other)?;
         let (method, target) = (request.method, target.to_owned());
         readings.push(Reading { route, method, target, cause: Cause::Mount });
@@ -57,7 +59,26 @@ fn depth(target: &str) -> usize {
     path.split('/').filter(|segment| !segment.is_empty()).count()
 }
 
+fn deny_shortened() -> Denial {
+    let message = "a mount has removed a prefix from the path, on which the rules depend; pass the \
+                   middleware the request with its whole path";
+    Denial::with_message(reasons::AMBIGUOUS_ROUTE, message)
+}
+
 fn names_path(route: &Route) -> bool {
-    let of_limits = route.limits.iter().flat_map(RouteLimit::expressions);
-    route.allow.iter().map(|it| &**it).chain(of_limits).any(|it| it.reads("request.path"))
+    let is_key_from_path = |attribute: &LimitAttribute| {
+        matches!(attribute, LimitAttribute::Value(source)
+            if matches!(&source.location, Location::Expression(key) if key.0.reads(PATH)))
+    };
+    route.expressions().any(|it| it.reads(PATH))
+        || enforced(route).flat_map(|limit| &limit.by).any(|(_, by)| is_key_from_path(by))
+        || prices_path(route)
+}
+
+fn prices_path(route: &Route) -> bool {
+    enforced(route).filter_map(RouteLimit::response_cost).any(|it| it.expression.0.reads(PATH))
+}
+
+fn enforced(route: &Route) -> impl Iterator<Item = &RouteLimit> {
+    route.limits.iter().filter(|limit| !limit.is_shadow)
 }

@@ -85,6 +85,12 @@ impl Rule {
         }
     }
 
+    /// The expressions that decide whether a request passes and counts, and how much.
+    pub(super) fn expressions(&self) -> impl Iterator<Item = &Policy> {
+        let of_limits = self.limits.iter().flat_map(RouteLimit::expressions);
+        self.allow.iter().map(|it| &**it).chain(of_limits)
+    }
+
     /// Whether a client at this address may use the route.
     #[inline]
     pub(super) fn allows_source(&self, source: Option<IpAddr>) -> bool {

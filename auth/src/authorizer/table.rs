@@ -70,8 +70,7 @@ impl RuleTable {
         let methods = METHODS.map(Arc::from).into();
         let mut table = Self { routes, lookalikes, methods, ..Self::default() };
         for (index, (matcher, rule)) in all.iter().enumerate() {
-            let of_limits = rule.limits.iter().flat_map(RouteLimit::expressions);
-            let policies = Vec::from_iter(rule.allow.iter().map(|it| &**it).chain(of_limits));
+            let policies = Vec::from_iter(rule.expressions());
             let named = policies.iter().filter_map(|policy| policy.header_names()).flatten();
             table.judged_headers.extend(named.cloned());
             table.judged_headers.extend(matcher.headers.iter().map(|it| Box::from(&*it.name)));

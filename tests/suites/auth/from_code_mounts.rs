@@ -13,7 +13,10 @@ limits:
   other: {by: [client], limit: 100, window: year, metered: true}
   slots: {by: [client], concurrent: 1}
   items: {by: ["path:id"], limit: 100, window: 365d}
+  areas: {by: ["cel:request.path.startsWith('/pro/') ? 'pro' : 'free'"], limit: 100, window: year, metered: true}
 routes:
+  - {id: area, match: {path: /area}, auth: keys, limits: [areas]}
+  - {id: priced, match: {path: /priced}, auth: keys, limits: [{name: plan, cost: "response.status * (request.path.startsWith('/pro/') ? 10 : 1)"}]}
   - {id: admin, match: {path: /admin/*}, auth: keys, allow: "identity.client == 'root'"}
   - {id: staff, match: {path: /v1/staff/*}, auth: keys, allow: "identity.client == 'root'"}
   - {id: v2, match: {path: /v2/*}, auth: keys, limits: [plan]}
@@ -43,6 +46,9 @@ async fn mount_hides_no_guard() -> anyhow::Result<()> {
         ("rest", "/ann", "/old/ann", "policy"),
         ("", "/free", "*", "ambiguous_route"),
         ("rest", "/ann", "*", "ambiguous_route"),
+        ("priced", "/priced", "*", "ambiguous_route"),
+        ("priced", "/priced", "/pro/priced", "ambiguous_route"),
+        ("area", "/area", "*", "ambiguous_route"),
         ("", "/en/export", "/export", "ambiguous_route"),
         ("", "/en/chat", "/chat", "ambiguous_route"),
         ("", "/ann", "/a/../v1/staff/ann", "not_canonical"),
