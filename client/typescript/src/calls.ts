@@ -1,17 +1,11 @@
 // Finds out whether a protected handler continues a request that is already protected, also between
-// Express and Fetch-style handlers, and which path a mount has shortened.
+// Express and Fetch-style handlers.
 
 import type { AsyncLocalStorage } from "node:async_hooks";
-import type { subscribe } from "node:diagnostics_channel";
 import type { IncomingMessage } from "node:http";
-import { CALL_HEADER, type Layer, withoutOrigin } from "./middleware.js";
-
-/** Express keeps the target as sent in `originalUrl`. */
-export interface Line {
-  method?: string | undefined;
-  url?: string | undefined;
-  originalUrl?: string;
-}
+import { CALL_HEADER, type Layer } from "./middleware.js";
+import { addHeader, newStorage, onNodeRequest, setCallHeader } from "./servers.js";
+import { hasPathOf, type Line, queryOf } from "./targets.js";
 
 type Incoming = IncomingMessage & Line;
 
@@ -23,6 +17,8 @@ export interface Call {
   line: Line;
   /** Node's request, if it is known. */
   incoming?: Incoming | undefined;
+  /** The target as sent, if a mount has shortened that of `line`. */
+  otherPath?: string | undefined;
   served?: Promise<Response>;
   signal: AbortSignal;
   layers: Layer[];
@@ -32,12 +28,6 @@ export interface Call {
   /** Whether the latest call inside this one has not reached its handler. Unset without a call. */
   isInnerRefused?: boolean;
   onInnerEnd?: () => void;
-}
-
-interface Runtime {
-  AsyncLocalStorage?: typeof AsyncLocalStorage;
-  subscribe?: typeof subscribe;
-  process?: { getBuiltinModule?: (name: string) => Runtime | undefined };
 }
 
 interface Shared {
@@ -53,7 +43,7 @@ interface Shared {
 
 // A bundler gives the handlers of Next.js another copy of this module than the Express around them.
 const SHARED = Symbol.for("tollgate.calls");
-const runtime = globalThis as Runtime & Record<symbol, Shared | undefined>;
+const runtime = globalThis as Record<symbol, Shared | undefined>;
 const shared: Shared = (runtime[SHARED] ??= { running: new Map(), around: new WeakMap() });
 const calls = new WeakMap<Request, Call>();
 let collected: FinalizationRegistry<string> | undefined;
@@ -63,13 +53,8 @@ export function expectFetchHandlers(): void {
   if (shared.hasFetchHandlers) return;
   shared.hasFetchHandlers = true;
   for (const id of shared.running.keys()) addCallHeader(id);
-  // An import would fail in a runtime or a bundler that lacks the module.
-  const load = (name: string) => runtime.process?.getBuiltinModule?.(name);
-  const Storage = runtime.AsyncLocalStorage ?? load("async_hooks")?.AsyncLocalStorage;
-  shared.context = Storage && new Storage();
-  load("diagnostics_channel")?.subscribe?.("http.server.request.start", (message) =>
-    shared.context?.enterWith({ incoming: (message as { request: Incoming }).request }),
-  );
+  shared.context = newStorage();
+  onNodeRequest((incoming) => shared.context?.enterWith({ incoming }));
 }
 
 /** Lets Express find the Fetch-style calls around it. */
@@ -87,13 +72,10 @@ export function shareCall(call: Call) {
   return () => (call.signal.aborted ? collected?.register(call, id) : shared.running.delete(id));
 }
 
-/** A callback from a pool loses its context, but every adapter copies one form of the headers. */
+/** A callback from a pool loses its context, but not its request's headers. */
 function addCallHeader(id: string): void {
   const request = shared.running.get(id)?.deref()?.incoming;
-  if (!request) return;
-  request.headers[CALL_HEADER] = id;
-  if ("headersDistinct" in request) request.headersDistinct[CALL_HEADER] = [id];
-  if ("rawHeaders" in request) request.rawHeaders.push(CALL_HEADER, id);
+  if (request) addHeader(request, CALL_HEADER, id);
 }
 
 /** Returns the Fetch-style call that has passed a request on to Express. */
@@ -141,24 +123,6 @@ export async function runCall<T>(call: Call, request: Request, work: () => T) {
   }
 }
 
-/** Sets or removes the header. In Deno and Cloudflare Workers, only a copy of a request allows that. */
-export function setCallHeader({ headers }: Request, id?: string): boolean {
-  try {
-    if (id) headers.set(CALL_HEADER, id);
-    else headers.delete(CALL_HEADER);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Returns the target as sent, if Node's request or an outer call shows it. */
-export function sentTarget({ incoming, outer }: Call): string | undefined {
-  while (outer?.outer) outer = outer.outer;
-  const line = incoming ?? outer?.line;
-  return line?.originalUrl ?? line?.url;
-}
-
 function innermostRunning(call: Call | undefined): Call | undefined {
   while (call && !call.isRunning) call = call.outer;
   return call;
@@ -182,33 +146,4 @@ function findInContext(line: Line): Call | undefined {
 /** A pool or a queue may run other requests in a call's context, so it vouches for only one copy. */
 function isUnclaimed(call: Call): boolean {
   return call.isRunning === true && !("isInnerRefused" in call);
-}
-
-/** Whether `copy` has the method and the path of `sent`, maybe without a prefix. */
-function hasPathOf(sent: Line, copy: Line): boolean {
-  if (sent.method !== copy.method) return false;
-  if (withoutOrigin(sent.url ?? "") === withoutOrigin(copy.url ?? "")) return true;
-  const rest = pathOf(copy.url);
-  return [sent.originalUrl ?? sent.url, sent.url].some((target) => pathOf(target).endsWith(rest));
-}
-
-function queryOf({ url = "/" }: Line): string {
-  const { searchParams } = parseTarget(url);
-  searchParams.sort();
-  return searchParams.toString();
-}
-
-/** Routers decode a path and drop its slashes, which must not hide a mount. */
-function pathOf(target = "/"): string {
-  const decode = (_: string, hex: string) => String.fromCharCode(parseInt(hex, 16));
-  const path = parseTarget(target).pathname.replace(/%(?:25)*([\da-f]{2})/gi, decode);
-  return path
-    .replace(/[/\\]+/g, "/")
-    .replace(/\/$/, "")
-    .toLowerCase();
-}
-
-/** Reads a target as an adapter does for its `Request`. */
-export function parseTarget(target: string): URL {
-  return new URL(`http://localhost/${withoutOrigin(target).replace(/^\//, "")}`);
 }

@@ -24,9 +24,9 @@ import {
   bufferAhead,
   refund,
   type RouteOptions,
-  withoutOrigin,
 } from "./middleware.js";
 import { joinHeaders } from "./session.js";
+import { withoutOrigin } from "./targets.js";
 import type { Admission } from "./types.js";
 
 declare module "http" {

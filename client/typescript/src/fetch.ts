@@ -1,15 +1,7 @@
 // A wrapper for handlers from `Request` to `Response`, as in Hono, Next.js, Deno and Bun.
 
 import type { ServerResponse } from "node:http";
-import {
-  beginCall,
-  type Call,
-  expectFetchHandlers,
-  parseTarget,
-  runCall,
-  sentTarget,
-  setCallHeader,
-} from "./calls.js";
+import { beginCall, type Call, expectFetchHandlers, runCall } from "./calls.js";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
 import {
@@ -21,8 +13,8 @@ import {
   refund,
   type RouteOptions,
   toValues,
-  withoutOrigin,
 } from "./middleware.js";
+import { findOtherPath, hasPeerInBun, pathIfOther, recordPaths, UNKNOWN_PATH } from "./mounts.js";
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
@@ -38,18 +30,15 @@ const STALL_MS = 60_000;
 const CHUNK_BYTES = 1 << 16;
 /** Most decisions come sooner, and need no copy of the body. */
 const READ_AHEAD_AFTER_MS = 20;
-/** Tells Tollgate that a mount has removed a prefix which nothing shows. */
-const UNKNOWN_PATH = "*";
 const UNKNOWN_PATH_ADVICE =
-  "refused a `Request` whose path may lack a mount's prefix; pass the server's own request, " +
-  "and in Bun the server after it, or set `sentUrl`";
+  "refused a `Request` whose path may lack a mount's prefix; pass the server's own request " +
+  "with the platform's arguments (in Hono, `c.env`), or set `sentUrl`";
 /** Marks `RESPONSE_ALREADY_SENT` of Hono's Node server. */
 const ALREADY_SENT = "x-hono-already-sent";
 
-const warned = new WeakSet<Tollgate>();
-
 // An adapter can copy a request's headers before its first handler is protected.
 expectFetchHandlers();
+recordPaths();
 
 export type FetchOptions<Args extends unknown[]> = RouteOptions<Args> &
   Optional<{
@@ -75,11 +64,10 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const wantsUpgrade = /websocket/i.test(request.headers.get("upgrade") ?? "");
     // The options may declare other arguments of the platform than the handler does.
     const args: [Req, ...never[]] = [request, ...(rest as unknown[] as never[])];
-    const sent = options.sentUrl?.(...args) ?? sentTarget(call);
+    const sent = options.sentUrl?.(...args);
     const otherPath =
-      sent === undefined
-        ? unseenPath(tollgate, request, rest, Boolean(options.route))
-        : pathIfOther(sent, request, url);
+      sent === undefined ? findOtherPath(call, request, rest) : pathIfOther(sent, request);
+    call.otherPath = otherPath;
     const decision = await admitIncoming(tollgate, options, args, layers, {
       method: request.method,
       scheme: url.protocol.slice(0, -1),
@@ -148,26 +136,6 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
   };
 }
 
-function pathIfOther(sent: string, request: Request, url: URL): string | undefined {
-  if (withoutOrigin(sent) === withoutOrigin(request.url)) return undefined;
-  const { pathname, search } = parseTarget(sent);
-  return pathname === url.pathname ? undefined : pathname + search;
-}
-
-/** Returns `UNKNOWN_PATH` if a server has a request of its own, and this may be a copy of it. */
-function unseenPath(tollgate: Tollgate, request: Request, rest: unknown[], isNamed: boolean) {
-  if (hasPeerInBun(request, rest[0]) || !setCallHeader(request)) return undefined;
-  // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
-  const isMount = rest.length === 2 && (rest[1] === undefined || "waitUntil" in Object(rest[1]));
-  if (isMount || "Deno" in globalThis || "Bun" in globalThis) return UNKNOWN_PATH;
-  if (!isNamed && !warned.has(tollgate)) {
-    warned.add(tollgate);
-    const message = "no server shows the path as sent, so the `Request` is trusted; set `sentUrl`";
-    tollgate.reportError(new TollgateError("unverified_path", message));
-  }
-  return undefined;
-}
-
 /** Reads a copy of a waiting request's body, until the returned function is called. */
 function readAhead(request: Request) {
   if (request.method === "GET" || request.method === "HEAD") return undefined;
@@ -189,11 +157,6 @@ function readAhead(request: Request) {
 
 function losesSlot({ isKept, admission }: Layer): boolean {
   return !isKept && admission.statuses.some(({ limit }) => limit?.algorithm === "concurrent");
-}
-
-/** Bun forgets a request's address at its upgrade. */
-function hasPeerInBun(request: Request, server: unknown): boolean {
-  return Boolean((server as { requestIP?: (of: Request) => unknown } | null)?.requestIP?.(request));
 }
 
 function refuseUpgrade(tollgate: Tollgate): Response {

@@ -4,6 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { clusters, type Tollgate } from "./client.js";
 import { RejectedError, TollgateError } from "./errors.js";
 import { joinHeaders, unavailable } from "./session.js";
+import { withoutOrigin } from "./targets.js";
 import type { Admission, AuthorizeRequest, HeadersLike, Optional } from "./types.js";
 
 /** The functions get the request, and in a Fetch-style handler also the platform's arguments. */
@@ -38,6 +39,8 @@ export interface Layer {
 export const READ_AHEAD_BYTES = 1 << 20;
 /** Names a running request between Express and Fetch-style handlers. */
 export const CALL_HEADER = "x-tollgate-call";
+/** Keeps a request's path as sent for Fetch-style handlers. */
+export const PATH_HEADER = "x-tollgate-path";
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd]..:)/;
 
@@ -68,7 +71,7 @@ export async function admitIncoming<Args extends unknown[]>(
   const hasJudged = (at: Layer) => isSameRoute(at) && at.request.path === request.otherPath;
   if (layers.some(hasJudged)) request.otherPath = undefined;
   const { headers } = request;
-  Reflect.deleteProperty(headers, CALL_HEADER);
+  for (const name of [CALL_HEADER, PATH_HEADER]) Reflect.deleteProperty(headers, name);
   for (const [name, value] of Object.entries(headers)) headers[name] = decodeBytes(value);
   if (!ip) warnOfProxy(tollgate, request);
 
@@ -149,11 +152,6 @@ export function bufferAhead(request: IncomingMessage) {
   request.push = (...chunk) => push(...chunk) || request.readableLength <= READ_AHEAD_BYTES;
   if (request.readableLength >= request.readableHighWaterMark) request.socket.resume();
   return () => (request.push = push);
-}
-
-/** Parsing a whole URL would resolve its dot segments, which Tollgate must see. */
-export function withoutOrigin(target: string): string {
-  return target.replace(/^https?:\/\/[^/?#\\]*\/?/i, "/");
 }
 
 /** Returns headers as the bytes that servers expect, one in each character. */

@@ -1,33 +1,17 @@
-// Fetch-style handlers in Express and behind mounts.
+// Fetch-style handlers and Express, inside each other.
 
 import assert from "node:assert/strict";
-import { AsyncResource } from "node:async_hooks";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import express from "express";
 import { protect as protectExpress } from "tollgate-client/express";
 import { protect } from "tollgate-client/fetch";
+import { adapt, FORMS, loseContext } from "./adapter.mjs";
 import { billed, DENIED, fail, HELD, listen, setup } from "./mock.mjs";
 
 const ok = () => new Response(null);
 const column = (calls, name) => calls.map((call) => call[name]);
-const pool = new AsyncResource("pool");
-const loseContext = (req, res, next) => pool.runInAsyncScope(next);
-const FORMS = {
-  headers: (req) => req.headers,
-  rawHeaders: ({ rawHeaders: raw }) => raw.flatMap((it, at) => (at % 2 ? [[raw[at - 1], it]] : [])),
-  headersDistinct: (req) => req.headersDistinct,
-};
-
-/** An adapter that passes neither Node's request nor a signal. */
-function adapt(handler, headersOf = FORMS.headers) {
-  return async (req, res) => {
-    const url = `http://${req.headers.host}${req.url.replace("?b", "?b=")}`;
-    const response = await handler(new Request(url, { headers: headersOf(req) }));
-    res.writeHead(response.status).end(await response.text());
-  };
-}
 
 test("a wrapper inside Express continues its request", async (t) => {
   for (const headersOf of Object.values(FORMS)) {
@@ -38,8 +22,8 @@ test("a wrapper inside Express continues its request", async (t) => {
     const { url } = await listen(t, express().use("/v1", handlers));
     await fetch(`${url}/v1/a?b`, { headers: { "x-tollgate-call": "forged" } });
     assert.deepEqual(column(calls("authorize"), "counted"), [undefined, "c1"]);
-    assert.deepEqual(column(calls("authorize"), "other_path"), [undefined, "/v1/a?b"]);
-    assert.ok(calls("authorize").every(({ headers }) => !headers["x-tollgate-call"]));
+    assert.deepEqual(column(calls("authorize"), "other_path"), [undefined, "/v1/a?b="]);
+    assert.ok(calls("authorize").every(({ headers }) => !/tollgate/.test(Object.keys(headers))));
     assert.deepEqual((await first("settle")).usage, { input: 3 });
   }
 });
@@ -137,50 +121,4 @@ test("a response without a close event frees its slot", async (t) => {
   const { url } = await listen(t, app);
   await assert.rejects(fetch(url, { signal: left.signal }));
   assert.equal((await first("settle")).end, "cancelled");
-});
-
-test("a mount does not hide the path as sent", async (t) => {
-  for (const [sent, seen, other] of [
-    ["/v1/admin?a", "/admin?a", "/v1/admin?a"],
-    ["/v1/%61dmin/", "/admin", "/v1/%61dmin/"],
-    ["/v1", "/", "/v1"],
-    ["/admin", "/admin", undefined],
-  ]) {
-    const { tollgate, first, errors } = await setup(t, { authorize: billed });
-    const inner = protect(tollgate, {}, ok);
-    const mount = adapt(() => inner(new Request(`http://shop${seen}`)));
-    const { url } = await listen(t, mount);
-    await fetch(url + sent);
-    const { path, other_path: otherPath } = await first("authorize");
-    assert.deepEqual([path, otherPath, errors], [seen, other, []]);
-  }
-});
-
-test("an outer decision on the whole path is enough", async (t) => {
-  for (const [route, other] of [
-    [{}, undefined],
-    ["b", "/v1/a"],
-  ]) {
-    const { tollgate, calls } = await setup(t, { authorize: billed });
-    const inner = protect(tollgate, {}, ok);
-    const outer = protect(tollgate, route, () => inner(new Request("http://shop/a")));
-    await outer(new Request("http://shop/v1/a"));
-    assert.equal(calls("authorize")[1].other_path, other);
-  }
-});
-
-test("a hidden prefix is reported", async (t) => {
-  const incoming = { method: "GET", url: "/v1/a", headers: {}, rawHeaders: [] };
-  for (const [args, other, warnings, options = {}] of [
-    [[{ incoming }, undefined], "/v1/a", []],
-    [[{ requestIP: () => null }, undefined], "*", []],
-    [[{}, { waitUntil: fail }], "*", []],
-    [[{ requestIP: () => ({}) }, undefined], undefined, []],
-    [[], undefined, ["unverified_path"]],
-    [[], "/v1/a", [], { sentUrl: () => "http://shop/v1/a" }],
-  ]) {
-    const { tollgate, first, errors } = await setup(t, { authorize: billed });
-    await protect(tollgate, options, ok)(new Request("http://shop/a"), ...args);
-    assert.deepEqual([(await first("authorize")).other_path, errors], [other, warnings]);
-  }
 });

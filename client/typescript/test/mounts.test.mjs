@@ -1,0 +1,147 @@
+// Fetch-style handlers behind a mount, which removes a prefix from their path.
+
+import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
+import { once } from "node:events";
+import http2 from "node:http2";
+import { connect } from "node:net";
+import { test } from "node:test";
+import { protect } from "tollgate-client/fetch";
+import { adapt, FORMS } from "./adapter.mjs";
+import { billed, fail, listen, setup, until } from "./mock.mjs";
+
+const ok = () => new Response(null);
+const HOST = { headers: { host: "shop" } };
+
+/** Returns a protected handler, and the `other_path` of its calls. */
+async function setupHandler(t, options = {}) {
+  const { tollgate, calls } = await setup(t, { authorize: billed });
+  const others = () => calls("authorize").map((call) => call.other_path);
+  return { tollgate, inner: protect(tollgate, options, ok), others };
+}
+
+test("a mount does not hide the path as sent", async (t) => {
+  const inits = [() => ({}), ({ headers }) => ({ headers, method: "DELETE" })];
+  for (const [sent, seen, other] of [
+    ["/v1/admin?a", "/admin?a", "/v1/admin?a"],
+    ["/v1/%61dmin/", "/admin", "/v1/%61dmin/"],
+    ["/v1", "/", "/v1"],
+    ["/admin", "/admin", undefined],
+    ["/page", "/subrequest", undefined],
+  ]) {
+    const { inner, others } = await setupHandler(t);
+    for (const init of inits) {
+      const mount = adapt((request) => inner(new Request(`http://shop${seen}`, init(request))));
+      await fetch((await listen(t, mount)).url + sent);
+    }
+    assert.deepEqual(others(), [other, other]);
+  }
+});
+
+test("escapes do not make a mount look like a rewrite", async (t) => {
+  const { inner, others } = await setupHandler(t);
+  const mount = adapt((request) => {
+    const path = decodeURIComponent(new URL(request.url).pathname).slice("/v1".length);
+    return inner(new Request(`http://shop${path}`, request));
+  });
+  const { url } = await listen(t, mount);
+  const paths = ["/v1/a%09", "/v1/%0Aa", "/v1/a%20", "/v1/a%23b", "/v1/a%3Fb", "/v1/a%5Cb%5C.."];
+  for (const path of paths) await fetch(url + path);
+  assert.deepEqual(others(), paths.with(4, "/v1/a%3Fb?b"));
+});
+
+test("a queue does not give a request the path of another", async (t) => {
+  for (const headersOf of Object.values(FORMS)) {
+    const { inner, others } = await setupHandler(t);
+    let queue;
+    const mount = async (request) => {
+      if (!queue) return ok((queue = new AsyncResource("queue")));
+      return queue.runInAsyncScope(() => inner(new Request("http://shop/a", request)));
+    };
+    const { url } = await listen(t, adapt(mount, headersOf));
+    await fetch(`${url}/a`);
+    await fetch(`${url}/v1/a`, { headers: { "x-tollgate-path": "forged /a" } });
+    assert.deepEqual(others(), ["/v1/a"]);
+  }
+});
+
+test("a request from before the import is found, unless it could be another", async (t) => {
+  for (const [connections, other] of [
+    [[["/v1/a"], ["/b"]], "/v1/a"],
+    [[["/a"]], undefined],
+    [[["/a"], ["/v1/a"]], "*"],
+    [[["/a", "/v1/a", "/a"]], "*"],
+  ]) {
+    const { inner, others } = await setupHandler(t);
+    const waiting = [];
+    const { server } = await listen(t, (req, res) => waiting.push(res));
+    for (const paths of connections) {
+      const socket = connect(server.address().port, "127.0.0.1").on("error", ok).resume();
+      socket.write(paths.map((path) => `GET ${path} HTTP/1.1\r\nhost: shop\r\n\r\n`).join(""));
+    }
+    await until(() => waiting.length === connections.flat().length);
+    await inner(new Request("http://shop/a", HOST));
+    assert.deepEqual(others(), [other]);
+    await once(server.close(), "close", server.closeAllConnections());
+  }
+});
+
+test("an outer call passes on what it knows of the path", async (t) => {
+  for (const [route, init, other] of [
+    [{}, {}, undefined],
+    ["b", {}, "/v1/a"],
+    ["b", HOST, "*"],
+    [{ route: "b", sentUrl: () => "/shop/v1/a" }, HOST, "/shop/v1/a"],
+  ]) {
+    const { tollgate, inner, others } = await setupHandler(t);
+    const outer = protect(tollgate, route, (request) =>
+      inner(new Request("http://shop/a", request)),
+    );
+    await outer(new Request("http://shop/v1/a", init));
+    assert.equal(others()[1], other);
+  }
+});
+
+test("without Node's server, the platform's arguments show the path", async (t) => {
+  const incoming = { method: "GET", url: "/v1/a", headers: {}, rawHeaders: [] };
+  const context = Object.defineProperty({}, "event", { get: fail });
+  for (const [args, other, options] of [
+    [[{ incoming }, undefined], "/v1/a"],
+    [[{ event: { requestContext: {}, rawPath: "/v1/a" } }], "/v1/a"],
+    [[{ requestContext: {}, path: "/a" }], undefined],
+    [[{ requestIP: () => ({}) }, undefined], undefined],
+    [[{ requestIP: () => null }, undefined], "*"],
+    [[context], "*"],
+    [[], "*"],
+    [[], "/v1/a", { sentUrl: () => "http://shop/v1/a" }],
+  ]) {
+    const { inner, others } = await setupHandler(t, options);
+    const headers = { host: "shop", "x-tollgate-path": "undefined /a" };
+    await inner(new Request("http://shop/a", { headers }), ...args);
+    assert.deepEqual(others(), [other]);
+  }
+});
+
+test("a request that no client has sent is trusted", async (t) => {
+  const { inner, others } = await setupHandler(t);
+  await inner(new Request("http://shop/a"));
+  await inner(Object.assign(new Request("http://shop/a", HOST), { nextUrl: {} }));
+  await inner(new Request("http://shop/a"), {}, { waitUntil: fail });
+  assert.deepEqual(others(), [undefined, undefined, "*"]);
+});
+
+test("HTTP/2 needs Node's request", async (t) => {
+  const { inner, others } = await setupHandler(t);
+  const server = http2.createServer(async (incoming, res) => {
+    const copy = () => new Request("http://shop/a");
+    await inner(copy());
+    await inner(copy(), { incoming });
+    await inner(Object.assign(copy(), { [Symbol("incoming")]: incoming }));
+    res.end();
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const session = http2.connect(`http://127.0.0.1:${server.address().port}`);
+  t.after(() => once(server.close(), "close", session.close()));
+  await once(session.request({ ":path": "/v1/a" }).resume(), "end");
+  assert.deepEqual(others(), ["*", "/v1/a", "/v1/a"]);
+});
