@@ -7,6 +7,8 @@ import { TollgateError } from "./errors.js";
 import {
   admitIncoming,
   bufferAhead,
+  COUNTED_HEADER,
+  countedBy,
   encodeHeaders,
   type Layer,
   READ_AHEAD_BYTES,
@@ -15,6 +17,7 @@ import {
   toValues,
 } from "./middleware.js";
 import { findOtherPath, hasPeerInBun, pathIfOther, recordPaths, UNKNOWN_PATH } from "./mounts.js";
+import { passCounted, passesOn, takeCounted } from "./next.js";
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
@@ -33,6 +36,10 @@ const READ_AHEAD_AFTER_MS = 20;
 const UNKNOWN_PATH_ADVICE =
   "refused a `Request` whose path may lack a mount's prefix; pass the server's own request " +
   "with the platform's arguments (in Hono, `c.env`), or set `sentUrl`";
+const UPGRADE_ADVICE = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
+const MIDDLEWARE_ADVICE =
+  "middleware ends before its route, so it cannot hold a slot or a cost from the response; " +
+  "protect the route instead";
 /** Marks `RESPONSE_ALREADY_SENT` of Hono's Node server. */
 const ALREADY_SENT = "x-hono-already-sent";
 
@@ -68,6 +75,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const otherPath =
       sent === undefined ? findOtherPath(call, request, rest) : pathIfOther(sent, request);
     call.otherPath = otherPath;
+    const isCounted = request.headers.has(COUNTED_HEADER);
     const decision = await admitIncoming(tollgate, options, args, layers, {
       method: request.method,
       scheme: url.protocol.slice(0, -1),
@@ -75,6 +83,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       host: request.headers.get("host") ?? url.host,
       path: request.url,
       otherPath,
+      counted: isCounted ? await takeCounted(tollgate, request) : undefined,
       headers: joinHeaders(request.headers),
       signal: call.signal,
     }).finally(call.incoming ? bufferAhead(call.incoming) : readAhead(request));
@@ -87,7 +96,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     // Deno and Bun cannot undo an upgrade, so a handler that has lost one slot gets no more.
     if (wantsUpgrade && hasLostSlot && layers.some(losesSlot)) {
       await refund(layers);
-      return refuseUpgrade(tollgate);
+      return refuse(tollgate, "websocket_not_kept", UPGRADE_ADVICE);
     }
     const hadPeer = wantsUpgrade && hasPeerInBun(request, rest[0]);
     const refundIfRefused = async (isSuccess: boolean) => {
@@ -105,10 +114,15 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       });
       if (call.isDetached) return response;
       await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
+      const isPassedOn = passesOn(response);
+      if (isPassedOn && layers.some((at) => at.admission.held && !at.isKept)) {
+        await refund(layers);
+        return refuse(tollgate, "held_in_middleware", MIDDLEWARE_ADVICE);
+      }
       // Bun and Hono upgrade on the side, and ignore the response.
       const isUpgrade = response.status === 101 || (wantsUpgrade && response.ok && !response.body);
       if (isUpgrade && layers.some(losesSlot)) {
-        const refusal = refuseUpgrade(tollgate);
+        const refusal = refuse(tollgate, "websocket_not_kept", UPGRADE_ADVICE);
         const isTaken = hadPeer && !hasPeerInBun(request, rest[0]) && !request.signal.aborted;
         // Deno stops its whole server if it gets another response after an upgrade.
         if (response.status === 101 && !("Deno" in globalThis)) response = refusal;
@@ -116,6 +130,9 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       }
       // Neither a WebSocket's response nor `Response.error()` can be copied.
       if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
+      // An inner call has passed on the marks of this one too.
+      if (isPassedOn && call.isInnerRefused !== false)
+        await passCounted(tollgate, request, response, countedBy(tollgate, layers));
       return decision.held ? await settleAfterBody(call, response, decision) : response;
     } catch (error) {
       // Frameworks send a thrown response, or the status of a thrown HTTP error.
@@ -159,10 +176,9 @@ function losesSlot({ isKept, admission }: Layer): boolean {
   return !isKept && admission.statuses.some(({ limit }) => limit?.algorithm === "concurrent");
 }
 
-function refuseUpgrade(tollgate: Tollgate): Response {
-  const message = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
-  tollgate.reportError(new TollgateError("websocket_not_kept", message));
-  const refusal = errorResponse(500, "websocket_not_kept", message);
+function refuse(tollgate: Tollgate, code: string, message: string): Response {
+  tollgate.reportError(new TollgateError(code, message));
+  const refusal = errorResponse(500, code, message);
   return new Response(refusal.body, refusal);
 }
 

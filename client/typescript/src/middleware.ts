@@ -41,6 +41,8 @@ export const READ_AHEAD_BYTES = 1 << 20;
 export const CALL_HEADER = "x-tollgate-call";
 /** Keeps a request's path as sent for Fetch-style handlers. */
 export const PATH_HEADER = "x-tollgate-path";
+/** Carries the signed marks of the limits that the middleware of Next.js has counted. */
+export const COUNTED_HEADER = "x-tollgate-counted";
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/;
 const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|::1$|f[cd]..:)/;
 
@@ -71,15 +73,16 @@ export async function admitIncoming<Args extends unknown[]>(
   const hasJudged = (at: Layer) => isSameRoute(at) && at.request.path === request.otherPath;
   if (layers.some(hasJudged)) request.otherPath = undefined;
   const { headers } = request;
-  for (const name of [CALL_HEADER, PATH_HEADER]) Reflect.deleteProperty(headers, name);
+  for (const name of [CALL_HEADER, PATH_HEADER, COUNTED_HEADER])
+    Reflect.deleteProperty(headers, name);
   for (const [name, value] of Object.entries(headers)) headers[name] = decodeBytes(value);
   if (!ip) warnOfProxy(tollgate, request);
 
   const decide = async (request: Incoming) => {
     const same = layers.find((at) => isSameRoute(at) && covers(at.request, request));
     if (same) return same.admission;
-    const marks = layers.map((at) => (at.cluster === cluster ? at.admission.counted : ""));
-    const admission = await tollgate.admit({ ...request, counted: marks.join("") || undefined });
+    const counted = (request.counted ?? "") + countedBy(tollgate, layers);
+    const admission = await tollgate.admit({ ...request, counted: counted || undefined });
     if (admission.allowed) layers.push({ cluster, request, admission });
     return admission;
   };
@@ -108,6 +111,12 @@ export async function admitIncoming<Args extends unknown[]>(
     tollgate.reportError(error);
     return unavailable(error);
   }
+}
+
+/** The marks of the limits that have counted the request. */
+export function countedBy(tollgate: Tollgate, layers: Layer[]): string {
+  const cluster = clusters.get(tollgate) ?? tollgate;
+  return layers.map((at) => (at.cluster === cluster ? at.admission.counted : "")).join("");
 }
 
 /** Whether a route's decision on `outer` also answers `inner`. */

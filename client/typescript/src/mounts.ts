@@ -1,20 +1,22 @@
 // Finds the path that a client sent, because a mount gives its handlers a `Request` without the prefix.
 
-import type { ServerResponse } from "node:http";
 import type { Call } from "./calls.js";
 import { PATH_HEADER } from "./middleware.js";
-import { addHeader, onNodeRequest, setCallHeader } from "./servers.js";
+import { basePath, nextPath } from "./next.js";
+import { environment } from "./runtime.js";
+import {
+  activeHandles,
+  addHeader,
+  type Head,
+  isHttp2,
+  onNodeRequest,
+  onOtherRequest,
+  setCallHeader,
+} from "./servers.js";
 import { canBecome, type Line, parseTarget, withoutOrigin } from "./targets.js";
 
 /** Tells Tollgate that a mount may have removed a prefix which nothing shows. */
 export const UNKNOWN_PATH = "*";
-
-/** One of Node's servers or sockets. */
-interface Handle {
-  server?: object | null;
-  parser?: { incoming?: Line | null } | null;
-  _httpMessage?: ServerResponse | null;
-}
 
 interface LambdaEvent {
   requestContext?: unknown;
@@ -24,44 +26,52 @@ interface LambdaEvent {
 
 // A bundler can make several copies of this module.
 const SECRET = Symbol.for("tollgate.mounts");
-const runtime = globalThis as Record<symbol, string | undefined> & {
-  process?: { _getActiveHandles?: () => Handle[] };
-};
+const runtime = globalThis as Record<symbol, string | undefined>;
 
 /** Writes each request's path into a header: a queue can mix up contexts, but not headers. */
 export function recordPaths(): void {
   if (SECRET in runtime) return;
   runtime[SECRET] = undefined;
-  onNodeRequest((request) => {
+  const record = (head: Head) => {
     // A client can send the header too. The query stays out, because it can hold a key.
     const secret = (runtime[SECRET] ??= crypto.randomUUID());
-    addHeader(request, PATH_HEADER, `${secret} ${request.url?.split("?", 1)[0] ?? ""}`);
-  });
+    addHeader(head, PATH_HEADER, `${secret} ${head.url?.split("?", 1)[0] ?? ""}`);
+  };
+  onNodeRequest(record);
+  onOtherRequest(record);
 }
 
 /** Returns the target as sent if `request` has another path, or else `UNKNOWN_PATH` if it may. */
 export function findOtherPath(call: Call, request: Request, args: unknown[]) {
-  const known = recordedPath(request) ?? lambdaPath(args);
-  if (known !== undefined && canBecome(known, request.url)) return pathIfOther(known, request);
-  const sent = targetOf(call);
-  if (sent !== undefined) return sent === UNKNOWN_PATH ? sent : pathIfOther(sent, request);
-  // A rewrite or a subrequest has a path of its own.
-  if (known !== undefined) return undefined;
-  if (hasPeerInBun(request, args[0]) || !setCallHeader(request)) return undefined;
-  if ("Deno" in globalThis || "Bun" in globalThis) return UNKNOWN_PATH;
-  const inFlight = findInFlight(request);
-  if (inFlight !== undefined) return pathIfOther(inFlight, request);
-  // A mount makes a plain `Request` of the one that Next.js passes.
-  if ("nextUrl" in request) return undefined;
-  // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
-  const isMount = args.length === 2 && (args[1] === undefined || "waitUntil" in Object(args[1]));
-  return isMount || mayBeFromClient(request) ? UNKNOWN_PATH : undefined;
+  const sent = findSent(call, request, args);
+  return sent === undefined ? undefined : pathIfOther(sent, request);
 }
 
 export function pathIfOther(sent: string, { url }: Request): string | undefined {
-  if (withoutOrigin(sent) === withoutOrigin(url)) return undefined;
+  const target = withoutOrigin(sent);
+  if (target === withoutOrigin(url)) return undefined;
+  if (!target.startsWith("/")) return UNKNOWN_PATH;
   const [{ pathname, search }, own] = [parseTarget(sent), new URL(url)];
   return pathname === own.pathname ? undefined : pathname + (search || own.search);
+}
+
+/** Returns undefined for a request that the application has made or rewritten. */
+function findSent(call: Call, request: Request, args: unknown[]): string | undefined {
+  const known = recordedPath(request.headers.get(PATH_HEADER)) ?? lambdaPath(args);
+  if (known !== undefined && canBecome(known, request.url)) return known;
+  // Next.js removes its `basePath` from Node's request too.
+  const shown = call.outer ? targetOf(call) : (nextPath(request) ?? targetOf(call));
+  if (shown !== undefined) return shown;
+  if (hasPeerInBun(request, args[0]) || !setCallHeader(request)) return request.url;
+  // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
+  const isMount = args.length === 2 && (args[1] === undefined || "waitUntil" in Object(args[1]));
+  if (known !== undefined) return isMount ? UNKNOWN_PATH : undefined;
+  const own = targetInside(request);
+  if (own !== undefined) return own;
+  if ("Deno" in globalThis || "Bun" in globalThis || basePath()) return UNKNOWN_PATH;
+  // Only HTTP/1.0 and HTTP/2 may lack `Host`, and `findInFlight` sees both.
+  const isReceived = request.headers.has("host") || environment("AWS_LAMBDA_FUNCTION_NAME");
+  return findInFlight(request) ?? (isMount || isReceived ? UNKNOWN_PATH : undefined);
 }
 
 /** Bun forgets a request's address at its upgrade, and knows none of a copy. */
@@ -69,8 +79,8 @@ export function hasPeerInBun(request: Request, server: unknown): boolean {
   return Boolean((server as { requestIP?: (of: Request) => unknown } | null)?.requestIP?.(request));
 }
 
-function recordedPath({ headers }: Request): string | undefined {
-  const [secret, path] = headers.get(PATH_HEADER)?.split(" ").slice(-2) ?? [];
+function recordedPath(header: unknown): string | undefined {
+  const [secret, path] = typeof header === "string" ? header.split(" ").slice(-2) : [];
   return secret === runtime[SECRET] ? path : undefined;
 }
 
@@ -90,34 +100,24 @@ function targetOf({ incoming, outer }: Call): string | undefined {
   return outer?.otherPath ?? outer?.line.originalUrl ?? outer?.line.url;
 }
 
+/** Hono's Node server keeps Node's request inside its own. */
+function targetInside(request: Request): string | undefined {
+  const keys = Object.getOwnPropertySymbols(request);
+  const fields = keys.map((key): unknown => Reflect.get(request, key));
+  return fields.find((field): field is Line => "rawHeaders" in Object(field))?.url;
+}
+
 /** Frameworks load a route's module during its first request, which is too late to record that. */
 function findInFlight(request: Request): string | undefined {
-  // Hono's Node server keeps Node's request in its own.
-  const fields = Object.getOwnPropertySymbols(request).map((key): unknown =>
-    Reflect.get(request, key),
-  );
-  const own = fields.find((field): field is Line => "rawHeaders" in Object(field));
-  if (own || !request.headers.has("host")) return own?.url;
   const paths = new Set<string>();
   for (const handle of activeHandles()) {
-    const line: Line | undefined = handle._httpMessage?.req;
     // Neither HTTP/2 nor a pipeline shows all its requests.
-    if (isHttp2(handle) || (line && line !== (handle.parser?.incoming ?? line))) return undefined;
-    const sent = line?.originalUrl ?? line?.url;
-    if (sent && canBecome(sent, request.url)) paths.add(parseTarget(sent).pathname);
+    if (isHttp2(handle)) return UNKNOWN_PATH;
+    const head: (Head & Line) | undefined = handle._httpMessage?.req;
+    if (!head || recordedPath(head.headers[PATH_HEADER]) !== undefined) continue;
+    if (head !== (handle.parser?.incoming ?? head)) return UNKNOWN_PATH;
+    const sent = head.originalUrl ?? head.url ?? "";
+    if (canBecome(sent, request.url)) paths.add(withoutOrigin(sent).replace(/\?.*/s, ""));
   }
-  return paths.size === 1 ? [...paths][0] : undefined;
-}
-
-/** Only HTTP/2 has no `Host`, so any other request without one is the application's own. */
-function mayBeFromClient({ headers }: Request): boolean {
-  return headers.has("host") || activeHandles().some(isHttp2);
-}
-
-function activeHandles(): Handle[] {
-  return runtime.process?._getActiveHandles?.() ?? [];
-}
-
-function isHttp2(handle: Handle): boolean {
-  return /^Http2(Secure)?Server$/.test((handle.server ?? handle).constructor.name);
+  return paths.size > 1 ? UNKNOWN_PATH : [...paths][0];
 }

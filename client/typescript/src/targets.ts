@@ -7,9 +7,12 @@ export interface Line {
   originalUrl?: string;
 }
 
-/** Parsing a whole URL would resolve its dot segments, which Tollgate must see. */
+/**
+ * Parsing a whole URL would resolve its dot segments, which Tollgate must see. A URL without a host
+ * stays whole and is refused, because parsers differ on where its path starts.
+ */
 export function withoutOrigin(target: string): string {
-  return target.replace(/^https?:\/\/[^/?#\\]*\/?/i, "/");
+  return target.replace(/^https?:\/\/[^/?#\\]+\/?/i, "/");
 }
 
 /** Reads a target as an adapter does for its `Request`. */
@@ -28,6 +31,7 @@ export function hasPathOf(sent: Line, copy: Line): boolean {
 /** Whether a mount can turn the path of `sent` into that of `seen`. */
 export function canBecome(sent: string, seen: string): boolean {
   if (withoutOrigin(sent) === withoutOrigin(seen)) return true;
+  if (!withoutOrigin(sent).startsWith("/")) return true;
   const path = pathOf(sent);
   // A mount parses the decoded path again, which drops or resolves these.
   return path.endsWith(pathOf(seen)) || /[^ -\xff]|[?#]| $|\/\.\.?(\/|$)/.test(path);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { once } from "node:events";
+import { get } from "node:http";
 import http2 from "node:http2";
 import { connect } from "node:net";
 import { test } from "node:test";
@@ -74,15 +75,18 @@ test("a request from before the import is found, unless it could be another", as
   ]) {
     const { inner, others } = await setupHandler(t);
     const waiting = [];
-    const { server } = await listen(t, (req, res) => waiting.push(res));
+    const { server } = await listen(t, (req, res) => {
+      delete req.headers["x-tollgate-path"];
+      waiting.push(res);
+    });
     for (const paths of connections) {
       const socket = connect(server.address().port, "127.0.0.1").on("error", ok).resume();
       socket.write(paths.map((path) => `GET ${path} HTTP/1.1\r\nhost: shop\r\n\r\n`).join(""));
     }
     await until(() => waiting.length === connections.flat().length);
-    await inner(new Request("http://shop/a", HOST));
-    assert.deepEqual(others(), [other]);
-    await once(server.close(), "close", server.closeAllConnections());
+    for (const init of [HOST, {}]) await inner(new Request("http://shop/a", init));
+    assert.deepEqual(others(), [other, other]);
+    await Promise.all(waiting.map(({ socket }) => socket && once(socket.destroy(), "close")));
   }
 });
 
@@ -125,23 +129,54 @@ test("without Node's server, the platform's arguments show the path", async (t) 
 test("a request that no client has sent is trusted", async (t) => {
   const { inner, others } = await setupHandler(t);
   await inner(new Request("http://shop/a"));
-  await inner(Object.assign(new Request("http://shop/a", HOST), { nextUrl: {} }));
   await inner(new Request("http://shop/a"), {}, { waitUntil: fail });
-  assert.deepEqual(others(), [undefined, undefined, "*"]);
+  process.env.AWS_LAMBDA_FUNCTION_NAME = "shop";
+  t.after(() => delete process.env.AWS_LAMBDA_FUNCTION_NAME);
+  await inner(new Request("http://shop/a"));
+  assert.deepEqual(others(), [undefined, "*", "*"]);
 });
 
-test("HTTP/2 needs Node's request", async (t) => {
-  const { inner, others } = await setupHandler(t);
-  const server = http2.createServer(async (incoming, res) => {
-    const copy = () => new Request("http://shop/a");
-    await inner(copy());
-    await inner(copy(), { incoming });
-    await inner(Object.assign(copy(), { [Symbol("incoming")]: incoming }));
+test("a URL without a host has no certain path", async (t) => {
+  const { tollgate, calls } = await setup(t, { authorize: billed });
+  const inner = protect(tollgate, {}, ok);
+  const { server } = await listen(t, async (req, res) => {
+    await inner(new Request("http://shop/a", { headers: req.headers }));
+    // Bun leaves the URL as sent.
+    await inner(Object.defineProperty(new Request("http://shop/"), "url", { value: req.url }), req);
     res.end();
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const session = http2.connect(`http://127.0.0.1:${server.address().port}`);
-  t.after(() => once(server.close(), "close", session.close()));
-  await once(session.request({ ":path": "/v1/a" }).resume(), "end");
-  assert.deepEqual(others(), ["*", "/v1/a", "/v1/a"]);
+  const socket = connect(server.address().port, "127.0.0.1");
+  socket.write("GET http:///x/v1/a HTTP/1.0\r\n\r\n");
+  await once(socket.resume(), "end");
+  const paths = calls("authorize").map((call) => [call.path, call.other_path]);
+  assert.deepEqual(paths, [
+    ["/a", "*"],
+    ["http:///x/v1/a", undefined],
+  ]);
+});
+
+test("an echoed header opens neither an upgrade nor HTTP/2", async (t) => {
+  const { inner, others } = await setupHandler(t);
+  const { server, url } = await listen(t, (req, res) => res.end(req.headers["x-tollgate-path"]));
+  const headers = { "x-tollgate-path": await (await fetch(`${url}/a`)).text() };
+  const mount = (req) => {
+    const lines = FORMS.rawHeaders(req).filter(([name]) => !name.startsWith(":"));
+    return inner(new Request("http://shop/a", { headers: lines }));
+  };
+  server.on("upgrade", (req, socket) => mount(req).then(() => socket.destroy()));
+  const upgrade = { ...headers, connection: "upgrade", upgrade: "websocket" };
+  await once(get(`${url}/v1/a`, { headers: upgrade }), "error");
+
+  const second = http2.createServer(async (req, res) => {
+    await mount(req);
+    // Without the header, as in a request from before the import.
+    await inner(new Request("http://shop/a"));
+    await inner(Object.assign(new Request("http://shop/a"), { [Symbol("incoming")]: req }));
+    res.end();
+  });
+  await once(second.listen(0, "127.0.0.1"), "listening");
+  const session = http2.connect(`http://127.0.0.1:${second.address().port}`);
+  t.after(() => once(second.close(), "close", session.close()));
+  await once(session.request({ ...headers, ":path": "/v1/a" }).resume(), "end");
+  assert.deepEqual(others(), ["/v1/a", "/v1/a", "*", "/v1/a"]);
 });

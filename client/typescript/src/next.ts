@@ -1,0 +1,70 @@
+// Next.js runs its middleware before a route, maybe on another machine, and hides `basePath`.
+
+import { clusters, type Tollgate } from "./client.js";
+import { COUNTED_HEADER } from "./middleware.js";
+
+/** Lists all the request headers that the route gets, if the middleware changes one. */
+const OVERRIDES = "x-middleware-override-headers";
+const REWRITE = "x-middleware-rewrite";
+/** Covers a cold start, and limits the use of a header that an application has echoed. */
+const COUNTED_MS = 60_000;
+const HMAC = { name: "HMAC", hash: "SHA-256" };
+
+const encode = (text: string) => new TextEncoder().encode(text);
+
+/** The path with its `basePath`, if Next.js has made `request`. */
+export function nextPath(request: Request): string | undefined {
+  const { nextUrl } = request as { nextUrl?: { basePath?: string; pathname: string } };
+  if (!nextUrl) return undefined;
+  return (nextUrl.basePath ? "" : basePath()) + new URL(request.url).pathname;
+}
+
+export function basePath(): string {
+  // eslint-disable-next-line no-restricted-globals -- Next.js replaces this exact expression.
+  return typeof process === "undefined" ? "" : (process.env.__NEXT_ROUTER_BASEPATH ?? "");
+}
+
+/** Whether middleware returns `response` to let a route handle the request. */
+export function passesOn({ headers }: Response): boolean {
+  return headers.has("x-middleware-next") || headers.has(REWRITE);
+}
+
+/** Tells the route which limits have counted the request. */
+export async function passCounted(
+  tollgate: Tollgate,
+  request: Request,
+  { headers }: Response,
+  counted: string,
+): Promise<void> {
+  const key = await keyOf(tollgate);
+  if (!key || !counted) return;
+  const text = `${Date.now()} ${counted}`;
+  const { pathname } = new URL(headers.get(REWRITE) ?? request.url, request.url);
+  const signed = encode(`${request.method} ${pathname} ${text}`);
+  const signature = new Uint8Array(await crypto.subtle.sign(HMAC, key, signed)).join(".");
+  const added: [string, string][] = headers.has(OVERRIDES) ? [] : [...request.headers];
+  for (const [name, value] of [...added, [COUNTED_HEADER, `${signature} ${text}`] as const]) {
+    headers.set(`x-middleware-request-${name}`, value);
+    headers.set(OVERRIDES, [headers.get(OVERRIDES), name].filter(Boolean).join(","));
+  }
+}
+
+/** Returns what the middleware has counted. A client that could forge it would pay nothing. */
+export async function takeCounted(tollgate: Tollgate, request: Request) {
+  const [signature = "", time = "", counted = ""] =
+    request.headers.get(COUNTED_HEADER)?.split(" ") ?? [];
+  const key = await keyOf(tollgate);
+  if (!key || !(Math.abs(Date.now() - Number(time)) < COUNTED_MS)) return undefined;
+  const path = nextPath(request) ?? new URL(request.url).pathname;
+  const signed = encode(`${request.method} ${path} ${time} ${counted}`);
+  const bytes = Uint8Array.from(signature.split("."), Number);
+  return (await crypto.subtle.verify(HMAC, key, bytes, signed)) ? counted : undefined;
+}
+
+/** The service's token is the only secret that middleware and routes share. */
+async function keyOf(tollgate: Tollgate) {
+  const cluster = clusters.get(tollgate);
+  // It starts with the token, if there is one.
+  if (!cluster || cluster.startsWith(" ")) return undefined;
+  return crypto.subtle.importKey("raw", encode(cluster), HMAC, false, ["sign", "verify"]);
+}
