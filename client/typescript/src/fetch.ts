@@ -114,7 +114,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       });
       if (call.isDetached) return response;
       await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
-      const isPassedOn = passesOn(response);
+      const isPassedOn = passesOn(request, response);
       if (isPassedOn && layers.some((at) => at.admission.held && !at.isKept)) {
         await refund(layers);
         return refuse(tollgate, "held_in_middleware", MIDDLEWARE_ADVICE);

@@ -14,7 +14,7 @@ const encode = (text: string) => new TextEncoder().encode(text);
 
 /** The path with its `basePath`, if Next.js has made `request`. */
 export function nextPath(request: Request): string | undefined {
-  const { nextUrl } = request as { nextUrl?: { basePath?: string; pathname: string } };
+  const { nextUrl } = request as { nextUrl?: { basePath?: string } };
   if (!nextUrl) return undefined;
   return (nextUrl.basePath ? "" : basePath()) + new URL(request.url).pathname;
 }
@@ -24,9 +24,9 @@ export function basePath(): string {
   return typeof process === "undefined" ? "" : (process.env.__NEXT_ROUTER_BASEPATH ?? "");
 }
 
-/** Whether middleware returns `response` to let a route handle the request. */
-export function passesOn({ headers }: Response): boolean {
-  return headers.has("x-middleware-next") || headers.has(REWRITE);
+/** Whether middleware lets a route handle the request. A proxied response has these headers too. */
+export function passesOn(request: Request, { headers }: Response): boolean {
+  return "nextUrl" in request && (headers.has("x-middleware-next") || headers.has(REWRITE));
 }
 
 /** Tells the route which limits have counted the request. */

@@ -4,6 +4,7 @@ import type { AsyncLocalStorage } from "node:async_hooks";
 import type { subscribe } from "node:diagnostics_channel";
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { CALL_HEADER } from "./middleware.js";
+import { isNode } from "./runtime.js";
 
 /** The start of a request, in any version of HTTP. */
 export interface Head {
@@ -72,7 +73,8 @@ export function onOtherRequest(listener: (head: Head) => void): void {
 }
 
 export function activeHandles(): Handle[] {
-  return node?._getActiveHandles?.() ?? [];
+  // The polyfill for Cloudflare Workers throws.
+  return isNode() ? (node?._getActiveHandles?.() ?? []) : [];
 }
 
 export function isHttp2(handle: Handle): boolean {

@@ -56,6 +56,12 @@ test("a client without a token signs nothing", async (t) => {
   assert.equal(headers.get("x-middleware-override-headers"), null);
 });
 
+test("a proxied response gets no request headers", async (t) => {
+  const { tollgate } = await setup(t, { authorize: { ...HELD, counted: "c1" } });
+  const { status, headers } = await protect(tollgate, "api", next)(new Request("http://shop/a"));
+  assert.deepEqual([status, headers.get("x-middleware-override-headers")], [200, null]);
+});
+
 test("middleware cannot hold a slot", async (t) => {
   const { tollgate, first, errors } = await setup(t, { authorize: HELD });
   const { status } = await protect(tollgate, "api", next)(nextRequest("/a"));
@@ -79,12 +85,17 @@ test("a route's path has its basePath", async (t) => {
   );
 });
 
-test("the Edge Runtime can import the wrapper", () => {
-  const script = `
-    globalThis.EdgeRuntime = "edge-runtime";
-    process.getBuiltinModule = process._getActiveHandles = () => process.exit(1);
-    console.log(Object.keys(await import("tollgate-client/fetch")).join());`;
-  const options = { cwd: new URL("..", import.meta.url), encoding: "utf8" };
-  const output = execFileSync(process.execPath, ["--input-type=module", "-e", script], options);
-  assert.equal(output, "protect\n");
+test("runtimes that imitate Node can import the wrapper", () => {
+  for (const imitate of [
+    'globalThis.EdgeRuntime = "edge-runtime"; process.getBuiltinModule = fail',
+    'Object.defineProperty(globalThis, "navigator", { value: { userAgent: "Cloudflare-Workers" } })',
+  ]) {
+    const script = `
+      const fail = (process._getActiveHandles = () => process.exit(1));
+      ${imitate};
+      console.log(Object.keys(await import("tollgate-client/fetch")).join());`;
+    const options = { cwd: new URL("..", import.meta.url), encoding: "utf8" };
+    const output = execFileSync(process.execPath, ["--input-type=module", "-e", script], options);
+    assert.equal(output, "protect\n");
+  }
 });
