@@ -16,7 +16,7 @@ import {
   type RouteOptions,
   toValues,
 } from "./middleware.js";
-import { findOtherPath, hasPeerInBun, pathIfOther, recordPaths, UNKNOWN_PATH } from "./mounts.js";
+import { findSent, hasPeerInBun, pathIfOther, recordPaths, UNKNOWN_PATH } from "./mounts.js";
 import { passCounted, passesOn, takeCounted } from "./next.js";
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
@@ -71,9 +71,8 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const wantsUpgrade = /websocket/i.test(request.headers.get("upgrade") ?? "");
     // The options may declare other arguments of the platform than the handler does.
     const args: [Req, ...never[]] = [request, ...(rest as unknown[] as never[])];
-    const sent = options.sentUrl?.(...args);
-    const otherPath =
-      sent === undefined ? findOtherPath(call, request, rest) : pathIfOther(sent, request);
+    const sent = options.sentUrl?.(...args) ?? findSent(call, request, rest);
+    const otherPath = pathIfOther(sent, request);
     call.otherPath = otherPath;
     const isCounted = request.headers.has(COUNTED_HEADER);
     const decision = await admitIncoming(tollgate, options, args, layers, {

@@ -42,11 +42,6 @@ export function recordPaths(): void {
 }
 
 /** Returns the target as sent if `request` has another path, or else `UNKNOWN_PATH` if it may. */
-export function findOtherPath(call: Call, request: Request, args: unknown[]) {
-  const sent = findSent(call, request, args);
-  return sent === undefined ? undefined : pathIfOther(sent, request);
-}
-
 export function pathIfOther(sent: string, { url }: Request): string | undefined {
   const target = withoutOrigin(sent);
   if (target === withoutOrigin(url)) return undefined;
@@ -55,8 +50,8 @@ export function pathIfOther(sent: string, { url }: Request): string | undefined 
   return pathname === own.pathname ? undefined : pathname + (search || own.search);
 }
 
-/** Returns undefined for a request that the application has made or rewritten. */
-function findSent(call: Call, request: Request, args: unknown[]): string | undefined {
+/** Returns the request's own URL if the application has made or rewritten it. */
+export function findSent(call: Call, request: Request, args: unknown[]): string {
   const known = recordedPath(request.headers.get(PATH_HEADER)) ?? lambdaPath(args);
   if (known !== undefined && canBecome(known, request.url)) return known;
   // Next.js removes its `basePath` from Node's request too.
@@ -65,13 +60,13 @@ function findSent(call: Call, request: Request, args: unknown[]): string | undef
   if (hasPeerInBun(request, args[0]) || !setCallHeader(request)) return request.url;
   // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
   const isMount = args.length === 2 && (args[1] === undefined || "waitUntil" in Object(args[1]));
-  if (known !== undefined) return isMount ? UNKNOWN_PATH : undefined;
+  if (known !== undefined) return isMount ? UNKNOWN_PATH : request.url;
   const own = targetInside(request);
   if (own !== undefined) return own;
   if ("Deno" in globalThis || "Bun" in globalThis || basePath()) return UNKNOWN_PATH;
   // Only HTTP/1.0 and HTTP/2 may lack `Host`, and `findInFlight` sees both.
   const isReceived = request.headers.has("host") || environment("AWS_LAMBDA_FUNCTION_NAME");
-  return findInFlight(request) ?? (isMount || isReceived ? UNKNOWN_PATH : undefined);
+  return findInFlight(request) ?? (isMount || isReceived ? UNKNOWN_PATH : request.url);
 }
 
 /** Bun forgets a request's address at its upgrade, and knows none of a copy. */
