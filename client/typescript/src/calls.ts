@@ -4,7 +4,7 @@
 import type { AsyncLocalStorage } from "node:async_hooks";
 import type { IncomingMessage } from "node:http";
 import { CALL_HEADER, type Layer } from "./middleware.js";
-import { addHeader, newStorage, onNodeRequest, setCallHeader } from "./servers.js";
+import { addHeader, newStorage, onNodeRequest, trySetHeader } from "./servers.js";
 import { hasPathOf, type Line, queryOf } from "./targets.js";
 
 type Incoming = IncomingMessage & Line;
@@ -19,6 +19,8 @@ export interface Call {
   incoming?: Incoming | undefined;
   /** The target as sent, if a mount has shortened that of `line`. */
   otherPath?: string | undefined;
+  /** The marks of what the middleware of Next.js has counted. */
+  counted?: string | undefined;
   served?: Promise<Response>;
   signal: AbortSignal;
   layers: Layer[];
@@ -113,7 +115,7 @@ export async function runCall<T>(call: Call, request: Request, work: () => T) {
   if (call.incoming && (!first || first === call.outer)) around.set(call.incoming, call);
   // An adapter may give Express a request of its own.
   const id = shared.hasExpress ? crypto.randomUUID() : "";
-  if (id && setCallHeader(request, id)) shared.running.set(id, new WeakRef(call));
+  if (id && trySetHeader(request, CALL_HEADER, id)) shared.running.set(id, new WeakRef(call));
   call.isRunning = true;
   try {
     return await (context ? context.run({ ...context.getStore(), call }, work) : work());

@@ -15,6 +15,8 @@ const FLUSH_POLL_MS = 10;
 
 /** Clients with equal values are the same Tollgate. As a property, it would show the token. */
 export const clusters = new WeakMap<Tollgate, string>();
+/** Lets a route refund what the middleware of Next.js has charged. */
+export const holdsOf = new WeakMap<Tollgate, Holds>();
 
 /**
  * Authenticates and limits requests. Create one for each process.
@@ -36,6 +38,7 @@ export class Tollgate {
     this.#outbox = new Outbox(new Transport(options, "TOLLGATE"), this.reportError);
     this.#session = new Session(this.#outbox);
     this.#holds = new Holds(this.#outbox);
+    holdsOf.set(this, this.#holds);
     clusters.set(this, this.#outbox.transport.identify());
   }
 

@@ -8,7 +8,6 @@ import {
   admitIncoming,
   bufferAhead,
   COUNTED_HEADER,
-  countedBy,
   encodeHeaders,
   type Layer,
   READ_AHEAD_BYTES,
@@ -17,7 +16,7 @@ import {
   toValues,
 } from "./middleware.js";
 import { findSent, hasPeerInBun, pathIfOther, recordPaths, UNKNOWN_PATH } from "./mounts.js";
-import { passCounted, passesOn, takeCounted } from "./next.js";
+import { findObstacle, passCounted, passesOn, takeCounted } from "./next.js";
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
 import { isObject } from "./transport.js";
@@ -37,9 +36,6 @@ const UNKNOWN_PATH_ADVICE =
   "refused a `Request` whose path may lack a mount's prefix; pass the server's own request " +
   "with the platform's arguments (in Hono, `c.env`), or set `sentUrl`";
 const UPGRADE_ADVICE = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
-const MIDDLEWARE_ADVICE =
-  "middleware ends before its route, so it cannot hold a slot or a cost from the response; " +
-  "protect the route instead";
 /** Marks `RESPONSE_ALREADY_SENT` of Hono's Node server. */
 const ALREADY_SENT = "x-hono-already-sent";
 
@@ -74,7 +70,10 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const sent = options.sentUrl?.(...args) ?? findSent(call, request, rest);
     const otherPath = pathIfOther(sent, request);
     call.otherPath = otherPath;
-    const isCounted = request.headers.has(COUNTED_HEADER);
+    const earlier = request.headers.has(COUNTED_HEADER)
+      ? await takeCounted(tollgate, request)
+      : undefined;
+    call.counted = earlier?.marks ?? call.outer?.counted;
     const decision = await admitIncoming(tollgate, options, args, layers, {
       method: request.method,
       scheme: url.protocol.slice(0, -1),
@@ -82,10 +81,11 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       host: request.headers.get("host") ?? url.host,
       path: request.url,
       otherPath,
-      counted: isCounted ? await takeCounted(tollgate, request) : undefined,
+      counted: call.counted,
       headers: joinHeaders(request.headers),
       signal: call.signal,
     }).finally(call.incoming ? bufferAhead(call.incoming) : readAhead(request));
+    if (!decision?.allowed) await earlier?.refund();
     if (!decision) return new Response(null, { status: CLIENT_LEFT });
     if (otherPath === UNKNOWN_PATH && "reason" in decision && decision.reason === "ambiguous_route")
       tollgate.reportError(new TollgateError("unverified_path", UNKNOWN_PATH_ADVICE));
@@ -102,6 +102,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       if (call.isInnerRefused && !isSuccess) {
         if (call.outer) call.outer.isInnerRefused = true;
         await refund(layers.slice(outer.length));
+        if (!layers.some((at) => at.hasWorked)) await earlier?.refund();
       } else for (const at of outer) at.hasWorked = true;
     };
     if (call.outer) call.outer.isInnerRefused = false;
@@ -114,9 +115,10 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       if (call.isDetached) return response;
       await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
       const isPassedOn = passesOn(request, response);
-      if (isPassedOn && layers.some((at) => at.admission.held && !at.isKept)) {
+      const obstacle = isPassedOn && findObstacle(tollgate, layers);
+      if (obstacle) {
         await refund(layers);
-        return refuse(tollgate, "held_in_middleware", MIDDLEWARE_ADVICE);
+        return refuse(tollgate, obstacle.code, obstacle.message);
       }
       // Bun and Hono upgrade on the side, and ignore the response.
       const isUpgrade = response.status === 101 || (wantsUpgrade && response.ok && !response.body);
@@ -131,7 +133,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
       // An inner call has passed on the marks of this one too.
       if (isPassedOn && call.isInnerRefused !== false)
-        await passCounted(tollgate, request, response, countedBy(tollgate, layers));
+        await passCounted(tollgate, request, response, layers);
       return decision.held ? await settleAfterBody(call, response, decision) : response;
     } catch (error) {
       // Frameworks send a thrown response, or the status of a thrown HTTP error.

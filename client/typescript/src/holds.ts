@@ -22,6 +22,9 @@ const USAGE = ["input", "output", "cache_read", "cache_write", "reasoning", "mod
 const SETTLE = "/v1/authorize/settle";
 const NOT_HELD = { held: false, report: () => undefined, keep: () => undefined };
 
+/** The tickets of billed admissions without a hold. As a property, a log would show them. */
+export const refundTickets = new WeakMap<Allowed, string>();
+
 export class Holds {
   /** For each hold, the function that settles it at once. */
   readonly #running = new Map<string, () => Promise<void>>();
@@ -36,10 +39,12 @@ export class Holds {
   /** The admission leaves out what Tollgate would reject, because that would free nothing. */
   open(decision: Allowed, hold: Hold | undefined, refundTicket: unknown): Admission {
     if (!hold) {
+      if (typeof refundTicket === "string" && refundTicket)
+        refundTickets.set(decision, refundTicket);
       const settle: Admission["settle"] = async (end) => {
-        const body = { ticket: refundTicket, end };
-        refundTicket = undefined;
-        if (body.ticket && end === "not_started") await this.outbox.send({ path: SETTLE, body });
+        const ticket = refundTickets.get(decision);
+        refundTickets.delete(decision);
+        if (ticket && end === "not_started") await this.refund(ticket);
       };
       return Object.assign(decision, NOT_HELD, { settle });
     }
@@ -91,6 +96,10 @@ export class Holds {
     };
     this.#running.set(hold.id, send);
     return { ...decision, held: true, report, keep, settle };
+  }
+
+  async refund(ticket: string): Promise<void> {
+    await this.outbox.send({ path: SETTLE, body: { ticket, end: "not_started" } });
   }
 
   cancelAll(): void {

@@ -1,7 +1,7 @@
 // Finds the path that a client sent, because a mount gives its handlers a `Request` without the prefix.
 
 import type { Call } from "./calls.js";
-import { PATH_HEADER } from "./middleware.js";
+import { CALL_HEADER, PATH_HEADER } from "./middleware.js";
 import { basePath, nextPath } from "./next.js";
 import { environment } from "./runtime.js";
 import {
@@ -11,7 +11,7 @@ import {
   isHttp2,
   onNodeRequest,
   onOtherRequest,
-  setCallHeader,
+  trySetHeader,
 } from "./servers.js";
 import { canBecome, type Line, parseTarget, withoutOrigin } from "./targets.js";
 
@@ -57,7 +57,7 @@ export function findSent(call: Call, request: Request, args: unknown[]): string 
   // Next.js removes its `basePath` from Node's request too.
   const shown = call.outer ? targetOf(call) : (nextPath(request) ?? targetOf(call));
   if (shown !== undefined) return shown;
-  if (hasPeerInBun(request, args[0]) || !setCallHeader(request)) return request.url;
+  if (hasPeerInBun(request, args[0]) || !trySetHeader(request, CALL_HEADER)) return request.url;
   // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
   const isMount = args.length === 2 && (args[1] === undefined || "waitUntil" in Object(args[1]));
   if (known !== undefined) return isMount ? UNKNOWN_PATH : request.url;

@@ -3,7 +3,6 @@
 import type { AsyncLocalStorage } from "node:async_hooks";
 import type { subscribe } from "node:diagnostics_channel";
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
-import { CALL_HEADER } from "./middleware.js";
 import { isNode } from "./runtime.js";
 
 /** The start of a request, in any version of HTTP. */
@@ -88,11 +87,11 @@ export function addHeader(head: Head, name: string, value: string): void {
   head.rawHeaders?.push(name, value);
 }
 
-/** Sets or removes the header. In Deno and Cloudflare Workers, only a copy of a request allows that. */
-export function setCallHeader({ headers }: Request, id?: string): boolean {
+/** Sets or removes a header. In Deno and Cloudflare Workers, only a copy of a request allows that. */
+export function trySetHeader({ headers }: Request, name: string, value?: string): boolean {
   try {
-    if (id) headers.set(CALL_HEADER, id);
-    else headers.delete(CALL_HEADER);
+    if (value) headers.set(name, value);
+    else headers.delete(name);
     return true;
   } catch {
     return false;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { protect } from "tollgate-client/fetch";
-import { billed, client, HELD, setup } from "./mock.mjs";
+import { ALLOWED, billed, client, DENIED, HELD, setup } from "./mock.mjs";
 
 const ok = () => new Response(null);
 const next = () => new Response(null, { headers: { "x-middleware-next": "1" } });
@@ -50,10 +50,36 @@ test("a client cannot claim that its request is counted", async (t) => {
   );
 });
 
-test("a client without a token signs nothing", async (t) => {
-  const { tollgate } = await setup(t, { authorize: billed }, { token: "" });
-  const { headers } = await protect(tollgate, "api", next)(nextRequest("/a"));
+test("a route's denial refunds its middleware", async (t) => {
+  for (const [deniedAt, refunded] of [
+    [2, ["r1"]],
+    [3, ["r2", "r1"]],
+    [4, []],
+  ]) {
+    const authorize = (count) => (count === deniedAt ? DENIED : billed(count));
+    const { tollgate, calls } = await setup(t, { authorize });
+    const headers = overridden(await protect(tollgate, "api", next)(nextRequest("/a")));
+    const inner = protect(tollgate, "c", ok);
+    const request = nextRequest("/a", { headers });
+    await protect(tollgate, "b", (request) => inner(request))(request);
+    assert.equal(request.headers.get("x-tollgate-counted"), null);
+    assert.equal(calls("authorize").at(-1).counted, deniedAt === 2 ? "c1" : "c1c2");
+    assert.deepEqual(
+      calls("settle"),
+      refunded.map((ticket) => ({ ticket, end: "not_started" })),
+    );
+  }
+});
+
+test("without a token, middleware signs and bills nothing", async (t) => {
+  const authorize = (count) => (count === 1 ? { ...ALLOWED, counted: "c1" } : billed(count));
+  const { tollgate, calls, errors } = await setup(t, { authorize }, { token: "" });
+  const middleware = protect(tollgate, "api", next);
+  const { headers } = await middleware(nextRequest("/a"));
   assert.equal(headers.get("x-middleware-override-headers"), null);
+  const { status } = await middleware(nextRequest("/a"));
+  assert.deepEqual([status, errors], [500, ["token_needed"]]);
+  assert.deepEqual(calls("settle"), [{ ticket: "r2", end: "not_started" }]);
 });
 
 test("a proxied response gets no request headers", async (t) => {
