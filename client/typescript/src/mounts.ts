@@ -24,18 +24,38 @@ interface LambdaEvent {
   path?: string;
 }
 
+interface Shared {
+  isRecording?: boolean;
+  secret?: string;
+  /** The long paths of running requests, by a random ID. */
+  longPaths: Map<string, string>;
+}
+
+/** With a longer path twice in its head, a forwarded request could get 431. */
+const INLINE_PATH_MAX = 128;
+
 // A bundler can make several copies of this module.
-const SECRET = Symbol.for("tollgate.mounts");
-const runtime = globalThis as Record<symbol, string | undefined>;
+const SHARED = Symbol.for("tollgate.mounts");
+const runtime = globalThis as Record<symbol, Shared | undefined>;
+const shared: Shared = (runtime[SHARED] ??= { longPaths: new Map() });
 
 /** Writes each request's path into a header: a queue can mix up contexts, but not headers. */
 export function recordPaths(): void {
-  if (SECRET in runtime) return;
-  runtime[SECRET] = undefined;
+  if (shared.isRecording) return;
+  shared.isRecording = true;
+  let collected: FinalizationRegistry<string> | undefined;
   const record = (head: Head) => {
-    // A client can send the header too. The query stays out, because it can hold a key.
-    const secret = (runtime[SECRET] ??= crypto.randomUUID());
-    addHeader(head, PATH_HEADER, `${secret} ${head.url?.split("?", 1)[0] ?? ""}`);
+    // The query stays out, because it can hold a key.
+    const path = head.url?.split("?", 1)[0] ?? "";
+    const id = path.length > INLINE_PATH_MAX ? crypto.randomUUID() : undefined;
+    if (id) {
+      shared.longPaths.set(id, path);
+      collected ??= new FinalizationRegistry((id) => shared.longPaths.delete(id));
+      collected.register(head.headers, id);
+    }
+    // A client can send the header too.
+    shared.secret ??= crypto.randomUUID();
+    addHeader(head, PATH_HEADER, `${shared.secret} ${id ?? path}`);
   };
   onNodeRequest(record);
   onOtherRequest(record);
@@ -76,7 +96,9 @@ export function hasPeerInBun(request: Request, server: unknown): boolean {
 
 function recordedPath(header: unknown): string | undefined {
   const [secret, path] = typeof header === "string" ? header.split(" ").slice(-2) : [];
-  return secret === runtime[SECRET] ? path : undefined;
+  if (path === undefined || secret !== shared.secret) return undefined;
+  // A forgotten ID has no leading slash, so it counts as an unknown path.
+  return shared.longPaths.get(path) ?? path;
 }
 
 /** Hono passes the event among its bindings. The getter `event` of its context throws. */

@@ -66,6 +66,21 @@ test("a queue does not give a request the path of another", async (t) => {
   }
 });
 
+test("a long path is judged, and can still be forwarded", async (t) => {
+  const { inner, others } = await setupHandler(t);
+  const upstream = await listen(t, adapt(ok));
+  const path = `/${"a".repeat(9000)}`;
+  const mount = async ({ headers }) => {
+    await inner(new Request(`http://shop${path}`, { headers }));
+    const forgotten = { "x-tollgate-path": `${headers.get("x-tollgate-path")}0` };
+    await inner(new Request(`http://shop${path}`, { headers: forgotten }));
+    return fetch(upstream.url + path, { headers });
+  };
+  const { url } = await listen(t, adapt(mount));
+  assert.equal((await fetch(`${url}/v1${path}`)).status, 200);
+  assert.deepEqual(others(), [`/v1${path}`, "*"]);
+});
+
 test("a request from before the import is found, unless it could be another", async (t) => {
   for (const [connections, other] of [
     [[["/v1/a"], ["/b"]], "/v1/a"],
