@@ -273,9 +273,7 @@ async fn a_stream_takes_all_in_flight() {
 
 #[tokio::test]
 async fn without_a_connection_nothing_was_executed() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
-    drop(listener);
+    let address = "http://127.0.0.1:1";
     let client = Client::builder().endpoint(address).timeout(TIMEOUT).transport(Transport::Stream);
     let error = client.build().unwrap().check(&check()).await.unwrap_err();
     assert_eq!(error.executed(), Executed::No, "{error}");

@@ -30,6 +30,8 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::held_port::HeldPort;
+
 /// The type URL of rate-limit resources.
 pub const RATE_LIMIT_CONFIG: &str =
     "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
@@ -60,6 +62,7 @@ pub struct RecordedRequest {
 #[derive(Debug)]
 pub struct FakeAds {
     address: SocketAddr,
+    port: Arc<HeldPort>,
     snapshot: watch::Sender<Snapshot>,
     recorded: watch::Receiver<Vec<RecordedRequest>>,
     stop: Option<oneshot::Sender<()>>,
@@ -76,15 +79,19 @@ impl FakeAds {
         resources: Vec<Any>,
         tls: Option<ServerConfig>,
     ) -> anyhow::Result<Self> {
-        Self::start_at(SocketAddr::from(([127, 0, 0, 1], 0)), version, resources, tls)
+        Self::start_at(Arc::new(HeldPort::any()?), version, resources, tls)
     }
 
-    /// As [`Self::start`], at an address: that of one that was stopped.
+    /// Starts another server, without TLS, on the port of this stopped one.
     ///
     /// # Errors
-    /// When the address cannot be had.
-    pub fn start_at(
-        address: SocketAddr,
+    /// When this one still runs.
+    pub fn start_again(&self, version: &str, resources: Vec<Any>) -> anyhow::Result<Self> {
+        Self::start_at(Arc::clone(&self.port), version, resources, None)
+    }
+
+    fn start_at(
+        port: Arc<HeldPort>,
         version: &str,
         resources: Vec<Any>,
         tls: Option<ServerConfig>,
@@ -94,9 +101,9 @@ impl FakeAds {
         let (recorder, recorded) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let address = port.address()?;
         let listener = std::net::TcpListener::bind(address).context("ads")?;
         listener.set_nonblocking(true)?;
-        let address = listener.local_addr()?;
         let service = Service {
             offered,
             recorder: Arc::new(recorder),
@@ -112,7 +119,7 @@ impl FakeAds {
             });
             // Dropped with it: every task and every connection.
         });
-        Ok(Self { address, snapshot, recorded, stop: Some(stop), thread: Some(thread) })
+        Ok(Self { address, port, snapshot, recorded, stop: Some(stop), thread: Some(thread) })
     }
 
     /// The server's address.

@@ -1,4 +1,4 @@
-//! A port kept for a server that is down and will come back to it.
+//! A port kept for one server, from before its first start until the end of its test.
 //!
 //! The suites learn their ports from the system, which hands them out of the range it also uses for
 //! outgoing connections. So while a server is down another test could be given its port, and a
@@ -32,17 +32,6 @@ impl HeldPort {
         Ok(Self { socket })
     }
 
-    /// Takes the port of a server that has just ended.
-    ///
-    /// # Errors
-    /// When it is not free, or the server had it without SO_REUSEADDR.
-    pub fn hold(address: SocketAddr) -> anyhow::Result<Self> {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        socket.set_reuseaddr(true)?;
-        socket.bind(address).with_context(|| format!("cannot hold {address}"))?;
-        Ok(Self { socket })
-    }
-
     /// The held address.
     ///
     /// # Errors
@@ -73,13 +62,13 @@ mod tests {
 
     #[tokio::test]
     async fn held_port_refuses_until_server_binds() {
-        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = server.local_addr().unwrap();
+        let held = HeldPort::any().unwrap();
+        let address = held.address().unwrap();
+        let server = TcpListener::bind(address).await.unwrap();
         let client = TcpStream::connect(address).await.unwrap();
         let accepted = server.accept().await.unwrap();
         drop((server, accepted, client));
 
-        let held = HeldPort::hold(address).unwrap();
         let refused = TcpStream::connect(address).await.unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
 

@@ -1,8 +1,7 @@
 //! A Tollgate node of a test: its configuration, its process, its addresses.
 //!
-//! The node listens on ports the system chose and says on standard error which; a node that is
-//! started again gets the same ports back. The harness reads three events of the JSON log
-//! (`listening`, `ready`, and the exit status as the last word) and nothing else of it.
+//! The harness holds the node's ports throughout, because a draining node closes its listeners long
+//! before it exits. A node that is started again gets the same ports.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -49,10 +48,11 @@ impl Builder {
         for (name, text) in &self.files {
             fs::write(dir.path().join(name), text)?;
         }
-        let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let requested = Addresses { decide: any, http: any, admin: any };
+        let held = [HeldPort::any()?, HeldPort::any()?, HeldPort::any()?];
+        let [decide, http, admin] = held.each_ref().map(HeldPort::address);
+        let requested = Addresses { decide: decide?, http: http?, admin: admin? };
         let (process, addresses) = launch(dir.path(), &self.settings, requested, &[]).await?;
-        Ok(Tollgate { process, addresses, settings: self.settings, held: Vec::new(), dir })
+        Ok(Tollgate { process, addresses, settings: self.settings, _held: held, dir })
     }
 }
 
@@ -62,8 +62,7 @@ pub struct Tollgate {
     process: Process,
     addresses: Addresses,
     settings: NodeConfig,
-    /// The node's ports while it is down.
-    held: Vec<HeldPort>,
+    _held: [HeldPort; 3],
     dir: TempDir,
 }
 
@@ -184,7 +183,7 @@ impl Tollgate {
         startup::wait_events(&self.process, event, count).await
     }
 
-    /// Sends SIGTERM, waits for the drain and expects exit code 0; keeps the ports for a new start.
+    /// Sends SIGTERM, waits for the drain and expects exit code 0.
     ///
     /// # Errors
     /// When it does not end in time, or with another status.
@@ -200,16 +199,15 @@ impl Tollgate {
     pub async fn wait_clean_exit(&mut self) -> anyhow::Result<()> {
         let exit = self.process.wait_exit(STOP_TIMEOUT).await?;
         ensure!(exit.code() == Some(0), "tollgate ended with {exit}\n{}", self.process.log_tail());
-        self.hold_ports()
+        Ok(())
     }
 
-    /// Kills it as a crash would; keeps the ports for a new start.
+    /// Kills it as a crash would.
     ///
     /// # Errors
     /// When the system refuses.
     pub fn kill(&mut self) -> anyhow::Result<()> {
-        self.process.kill()?;
-        self.hold_ports()
+        self.process.kill()
     }
 
     /// Replaces the sections of the file that the next start writes.
@@ -232,7 +230,6 @@ impl Tollgate {
     pub async fn start_recovered(&mut self, sources: &[PathBuf]) -> anyhow::Result<()> {
         let launched = launch(self.dir.path(), &self.settings, self.addresses, sources).await?;
         (self.process, self.addresses) = launched;
-        self.held.clear();
         Ok(())
     }
 
@@ -277,13 +274,6 @@ impl Tollgate {
     /// When there is no whole answer in time.
     pub async fn admin_get(&self, path: &str) -> anyhow::Result<HttpResponse> {
         http::get(self.addresses.admin, path, &[]).await
-    }
-
-    fn hold_ports(&mut self) -> anyhow::Result<()> {
-        let Addresses { decide, http, admin } = self.addresses;
-        self.held =
-            [decide, http, admin].map(HeldPort::hold).into_iter().collect::<Result<_, _>>()?;
-        Ok(())
     }
 }
 

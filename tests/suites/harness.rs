@@ -9,7 +9,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::Descrip
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::RateLimit;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::rate_limit::Unit;
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinSet;
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::envoy_bootstrap::Bootstrap;
@@ -19,6 +19,7 @@ use tollgate_tests::raw_grpc::RawGrpc;
 use tollgate_tests::rls::{
     Code, RateLimitRequest, RateLimitResponse, RateLimitService, RateLimitServiceServer,
 };
+use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 
 /// Admits the first `LIMIT` requests of every set of entries.
@@ -62,10 +63,8 @@ async fn refused_connection_applies_failure_mode() -> anyhow::Result<()> {
         return Ok(());
     };
     let upstream = Upstream::start().await?;
-    // A port that was a server's a moment ago.
-    let gone = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
-    let held = HeldPort::hold(gone)?;
-    let bootstrap = Bootstrap::new(gone, upstream.address(), "throwaway")
+    let held = HeldPort::any()?;
+    let bootstrap = Bootstrap::new(held.address()?, upstream.address(), "throwaway")
         .route(Route::new("/").descriptor(&[generic_key("any")]));
     let open = Envoy::start(&binary, &bootstrap).await?;
     ensure!(open.get("/", &[]).await?.status == 200);
@@ -74,6 +73,17 @@ async fn refused_connection_applies_failure_mode() -> anyhow::Result<()> {
     ensure!(upstream.received() == 1);
     drop(held);
     Ok(())
+}
+
+#[tokio::test]
+async fn node_never_releases_its_ports() -> anyhow::Result<()> {
+    let mut node = Tollgate::builder().start().await?;
+    // The listeners close without the harness's knowledge, as at the start of a drain.
+    node.process().kill()?;
+    for address in [node.decide_addr(), node.http_addr(), node.admin_addr()] {
+        ensure!(TcpSocket::new_v4()?.bind(address).is_err(), "another test can get {address}");
+    }
+    node.start_again().await
 }
 
 #[tokio::test]

@@ -279,13 +279,10 @@ mod tests {
 
     #[tokio::test]
     async fn dns_failure_differs_from_refusal() {
-        let held = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let closed = held.local_addr().unwrap().to_string();
-        drop(held);
         // RFC 6761, 6.4: no name below `invalid` has an address.
         for (address, kind) in [
             ("nobody.invalid:1", io::ErrorKind::NotFound),
-            (closed.as_str(), io::ErrorKind::ConnectionRefused),
+            ("127.0.0.1:1", io::ErrorKind::ConnectionRefused),
         ] {
             assert_eq!(connect(&Target::new(address)).await.unwrap_err().kind(), kind, "{address}");
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tollgate_client::{Check, Decide as _};
 use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::startup::events;
 use tollgate_tests::wait::{self, Probe};
@@ -79,15 +80,11 @@ async fn duplicate_node_name_is_refused() -> anyhow::Result<()> {
     let leader = cluster.leader(0, "").await?;
     let name = NAMES.into_iter().find(|name| *name != leader).context("one node")?;
     // By the same file but for where it listens, as on another machine.
-    let (mut config, mut elsewhere) = (fs::read_to_string(cluster.config_file(name))?, None);
-    for line in config.clone().lines().filter(|line| line.trim_start().starts_with("listen:")) {
-        let own = line.split('"').nth(1).context("no address")?;
-        let port = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-        config = config.replace(own, &port);
-        elsewhere = Some(port);
-    }
-    let elsewhere = elsewhere.with_context(|| config.clone())?;
-    fs::write(cluster.config_file("second"), config)?;
+    let (config, port) = (fs::read_to_string(cluster.config_file(name))?, HeldPort::any()?);
+    let listen = config.lines().find(|line| line.trim_start().starts_with("listen:"));
+    let own = listen.and_then(|line| line.split('"').nth(1)).context("no address")?;
+    let elsewhere = port.address()?.to_string();
+    fs::write(cluster.config_file("second"), config.replace(own, &elsewhere))?;
     let second = cluster.launch_with_config(name, "second")?;
     let first = cluster.nodes().iter().find(|node| node.name() == name).context("no first")?;
     wait_logged(&second, "cluster_refused", &super::tls::peer_address(first)?.to_string()).await?;

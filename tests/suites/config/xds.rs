@@ -138,7 +138,7 @@ async fn restarted_server_may_reuse_a_version() -> anyhow::Result<()> {
     ensure!(page.text().starts_with(&lost), "{}", page.text());
     // The last configuration stays active.
     ensure!(node.limit("d").await? == Some(5));
-    let ads = FakeAds::start_at(ads.address(), "1", vec![domain("d", 8, true)], None)?;
+    let ads = ads.start_again("1", vec![domain("d", 8, true)])?;
     node.expect("d", 8).await?;
     let page = http::get(node.admin, "/rlconfig", &[]).await?;
     ensure!(page.text().starts_with("d."), "{}", page.text());

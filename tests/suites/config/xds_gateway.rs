@@ -72,7 +72,7 @@ async fn restarted_server_drops_no_limits() -> anyhow::Result<()> {
     node.expect("b", 5).await?;
     ads.stop();
     node.expect_metric("tollgate_xds_connected 0").await?;
-    let ads = FakeAds::start_at(ads.address(), "1", vec![domain("a", 6, true)], None)?;
+    let ads = ads.start_again("1", vec![domain("a", 6, true)])?;
     node.expect("a", 6).await?;
     ensure!(node.limit("b").await? == Some(5));
     node.expect_metric("tollgate_xds_domains_missing_total 1").await?;

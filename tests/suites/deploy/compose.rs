@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -109,9 +109,9 @@ impl ComposeProject {
             let host = member["address"].as_str().and_then(|address| address.strip_suffix(":7600"));
             let host = host.with_context(|| format!("another port: {member}"))?;
             ensure!(self.nodes().any(|(name, _)| name == host), "no service {host}");
-            let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-            held.push(HeldPort::hold(address)?);
-            member["address"] = json!(address);
+            let port = HeldPort::any()?;
+            member["address"] = json!(port.address()?);
+            held.push(port);
         }
         let any = json!({"address": "127.0.0.1:0"});
         config["listeners"] = json!({"grpc": any, "http": any, "admin": any});

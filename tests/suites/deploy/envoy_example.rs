@@ -2,11 +2,12 @@
 //! they stand, with ports that are free.
 
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use tollgate_tests::envoy::{self, Envoy};
+use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::tollgate::Tollgate;
 
 use crate::deploy::files::OPEN_LISTENER;
@@ -16,10 +17,10 @@ fn example_dir() -> PathBuf {
 }
 
 /// Envoy's bootstrap with Tollgate where the test has it, and listeners on free ports.
-fn bootstrap(decide: SocketAddr) -> anyhow::Result<String> {
+fn bootstrap(decide: SocketAddr, api: &HeldPort) -> anyhow::Result<String> {
     let text = fs::read_to_string(example_dir().join("envoy.yaml"))?;
     // Envoy needs the address of its own second listener.
-    let api = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+    let api = api.address()?.port();
     let ports = [(8081, decide.port()), (9901, 0), (10_000, 0), (10_001, api)];
     let mut replaced = text;
     for (written, free) in ports {
@@ -40,7 +41,8 @@ async fn example_limits_each_user_separately() -> anyhow::Result<()> {
     ensure!(limits.contains(minute), "{limits}");
     let tollgate =
         Tollgate::builder().limits("api.yaml", &limits.replace(minute, day)).start().await?;
-    let envoy = Envoy::start_text(&binary, &bootstrap(tollgate.decide_addr())?, &[]).await?;
+    let api = HeldPort::any()?;
+    let envoy = Envoy::start_text(&binary, &bootstrap(tollgate.decide_addr(), &api)?, &[]).await?;
     let alice = [("x-user", "alice")];
     for (status, left) in [(200, "1"), (200, "0"), (429, "0")] {
         let response = envoy.get("/api", &alice).await?;
@@ -80,7 +82,9 @@ async fn multiplied_window_needs_the_setting() -> anyhow::Result<()> {
         let sections = format!("ratelimit: {{unit_multiplier: {setting}}}");
         let tollgate =
             Tollgate::builder().limits("api.yaml", limits).sections(&sections).start().await?;
-        let text = bootstrap(tollgate.decide_addr())?.replace("timeout: 0.1s", "timeout: 20s");
+        let api = HeldPort::any()?;
+        let text =
+            bootstrap(tollgate.decide_addr(), &api)?.replace("timeout: 0.1s", "timeout: 20s");
         let envoy = Envoy::start_text(&binary, &text, &[]).await?;
         let response = envoy.get("/api", &[("x-user", "alice")]).await?;
         let limit = response.headers.get("x-ratelimit-limit").context("no header")?;

@@ -35,7 +35,8 @@ type RequestLog = Arc<Mutex<Vec<String>>>;
 /// An upstream that does with each connection what its test says. Dropped, it is killed.
 struct Upstream {
     address: SocketAddr,
-    _serving: JoinSet<()>,
+    serving: JoinSet<()>,
+    _port: HeldPort,
 }
 
 impl Upstream {
@@ -43,8 +44,9 @@ impl Upstream {
     where
         S: Future<Output = ()> + Send + 'static,
     {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let address = listener.local_addr()?;
+        let port = HeldPort::any()?;
+        let address = port.address()?;
+        let listener = TcpListener::bind(address).await?;
         let mut serving = JoinSet::new();
         serving.spawn(async move {
             // Owned by this task, so that they end with it.
@@ -53,7 +55,7 @@ impl Upstream {
                 connections.spawn(serve(stream));
             }
         });
-        Ok(Self { address, _serving: serving })
+        Ok(Self { address, serving, _port: port })
     }
 
     /// An upstream that records requests and echoes each once released.
@@ -137,8 +139,7 @@ async fn killed_upstream_retries_only_idempotent_requests() -> anyhow::Result<()
         received => Probe::NotYet(format!("{received} arrived")),
     })
     .await?;
-    let address = killed.address;
-    drop(killed);
+    drop(killed.serving);
     release.send(true)?;
     let lost = lost.lock().clone();
     for method in ["GET", "POST"] {
@@ -157,8 +158,6 @@ async fn killed_upstream_retries_only_idempotent_requests() -> anyhow::Result<()
             );
         }
     }
-    // So that no other test gets the port.
-    let _held = HeldPort::hold(address)?;
     for number in 0..FOLLOW_UPS {
         expect_echo(edge, Method::POST, &format!("/any/after/{number}")).await?;
     }

@@ -166,9 +166,7 @@ fn agent_refusal_suggests_another_endpoint() {
 
 #[test]
 fn absent_node_suggests_starting_one() {
-    let held = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", held.local_addr().unwrap());
-    drop(held);
+    let url = "http://127.0.0.1:1".to_owned();
     let dir = tempfile::tempdir().unwrap();
     let none = format!("unix:{}", dir.path().join("none").display());
     let dead = dir.path().join("dead");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::time::{Clock, ManualClock, Wall};
 
@@ -101,9 +101,9 @@ async fn each_flush_sends_deltas() {
 
 #[tokio::test]
 async fn returning_peer_receives_missed_counts() {
-    let held = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let held = TcpSocket::new_v4().unwrap();
+    held.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let address = held.local_addr().unwrap();
-    drop(held);
     let (statistics, mut exporter) = exporter(Protocol::StatsdTcp, address.port());
     for failures in 1..=3 {
         hit(&statistics, "d.k", 1, 0);
@@ -113,7 +113,7 @@ async fn returning_peer_receives_missed_counts() {
     }
     // The pause grows with each failure, up to half a minute.
     assert_eq!(exporter.ticks_to_wait(), 3);
-    let listener = TcpListener::bind(address).await.unwrap();
+    let listener = held.listen(8).unwrap();
     let flushed = exporter.flush().await;
     exporter.log_flush(flushed);
     assert_eq!((exporter.failures, exporter.ticks_to_wait()), (0, 1));
