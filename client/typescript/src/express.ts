@@ -26,7 +26,7 @@ import {
   type RouteOptions,
 } from "./middleware.js";
 import { joinHeaders } from "./session.js";
-import { withoutOrigin } from "./targets.js";
+import { type Paths, withoutOrigin } from "./targets.js";
 import type { Admission } from "./types.js";
 
 declare module "http" {
@@ -191,7 +191,7 @@ function isServed(response: Response): boolean {
 }
 
 /** Returns the target that Express routes by, if more than mounts and decoding have changed it. */
-function rewrittenPath({ originalUrl, baseUrl, url }: Request): string | undefined {
+function rewrittenPath({ originalUrl, baseUrl, url }: Request): Paths | undefined {
   if (baseUrl + url === originalUrl) return undefined;
   const pathOf = (target: string) => withoutOrigin(target).replace(/\?.*/s, "");
   const sent = pathOf(originalUrl);
@@ -199,7 +199,7 @@ function rewrittenPath({ originalUrl, baseUrl, url }: Request): string | undefin
   const isSlashAdded = baseUrl && pathOf(url) === "/" && !sent.endsWith("/");
   const routed = baseUrl + withoutOrigin(url).slice(isSlashAdded ? 1 : 0);
   if ([sent, unescape(sent)].includes(pathOf(routed))) return undefined;
-  return routed.replace(/[^!-~]+/g, encodeURI);
+  return { path: routed.replace(/[^!-~]+/g, encodeURI) };
 }
 
 /** The headers as earlier middleware left them, with the lines that Node drops as duplicates. */

@@ -15,10 +15,19 @@ import {
   type RouteOptions,
   toValues,
 } from "./middleware.js";
-import { findSent, hasPeerInBun, pathIfOther, recordPaths, UNKNOWN_PATH } from "./mounts.js";
-import { findObstacle, passCounted, passesOn, takeCounted } from "./next.js";
+import { findSent, hasPeerInBun, pathIfOther, recordPaths } from "./mounts.js";
+import {
+  findObstacle,
+  orNext,
+  passCounted,
+  passesOn,
+  statusOfDigest,
+  takeCounted,
+} from "./next.js";
+import { findNextPaths, isInNext } from "./next-paths.js";
 import { unref, wait } from "./runtime.js";
 import { errorResponse, joinHeaders } from "./session.js";
+import { UNKNOWN_PATH } from "./targets.js";
 import { isObject } from "./transport.js";
 import type { Admission, End, Optional } from "./types.js";
 
@@ -33,7 +42,7 @@ const CHUNK_BYTES = 1 << 16;
 /** Most decisions come sooner, and need no copy of the body. */
 const READ_AHEAD_AFTER_MS = 20;
 const UNKNOWN_PATH_ADVICE =
-  "refused a `Request` whose path may lack a mount's prefix; pass the server's own request " +
+  "refused a `Request` whose path a mount or a rewrite may hide; pass the server's own request " +
   "with the platform's arguments (in Hono, `c.env`), or set `sentUrl`";
 const UPGRADE_ADVICE = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
 /** Marks `RESPONSE_ALREADY_SENT` of Hono's Node server. */
@@ -68,8 +77,11 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     // The options may declare other arguments of the platform than the handler does.
     const args: [Req, ...never[]] = [request, ...(rest as unknown[] as never[])];
     const sent = options.sentUrl?.(...args) ?? findSent(call, request, rest);
-    const otherPath = pathIfOther(sent, request);
-    call.otherPath = otherPath;
+    call.otherPath = pathIfOther(sent, request);
+    const { otherPath, rewritten } =
+      !options.sentUrl && isInNext(request)
+        ? await findNextPaths(request, rest[0], call.otherPath, Boolean(options.route))
+        : { otherPath: call.otherPath };
     const earlier = request.headers.has(COUNTED_HEADER)
       ? await takeCounted(tollgate, request)
       : undefined;
@@ -81,11 +93,13 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       host: request.headers.get("host") ?? url.host,
       path: request.url,
       otherPath,
+      rewritten,
       counted: call.counted,
       headers: joinHeaders(request.headers),
       signal: call.signal,
     }).finally(call.incoming ? bufferAhead(call.incoming) : readAhead(request));
-    if (!decision?.allowed) await earlier?.refund();
+    if (!decision?.allowed)
+      await Promise.all([refund(layers.slice(outer.length)), earlier?.refund()]);
     if (!decision) return new Response(null, { status: CLIENT_LEFT });
     if (otherPath === UNKNOWN_PATH && "reason" in decision && decision.reason === "ambiguous_route")
       tollgate.reportError(new TollgateError("unverified_path", UNKNOWN_PATH_ADVICE));
@@ -108,13 +122,17 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     if (call.outer) call.outer.isInnerRefused = false;
     try {
       let response = await runCall(call, request, async () => {
-        const response = await handler(request, decision, ...rest);
+        const response = orNext(request, await handler(request, decision, ...rest));
         if (response.headers.has(ALREADY_SENT)) settleAfterNode(call, rest[0], decision);
         return response;
       });
       if (call.isDetached) return response;
-      await refundIfRefused(response.status < 400 && !Number(response.headers.get("grpc-status")));
       const isPassedOn = passesOn(request, response);
+      // The work of a request that is passed on has yet to start.
+      if (!isPassedOn)
+        await refundIfRefused(
+          response.status < 400 && !Number(response.headers.get("grpc-status")),
+        );
       const obstacle = isPassedOn && findObstacle(tollgate, layers);
       if (obstacle) {
         await refund(layers);
@@ -137,7 +155,9 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       return decision.held ? await settleAfterBody(call, response, decision) : response;
     } catch (error) {
       // Frameworks send a thrown response, or the status of a thrown HTTP error.
-      const status = isObject(error) ? Number(error.status ?? error.statusCode) : 500;
+      const status = isObject(error)
+        ? Number(error.status ?? error.statusCode ?? statusOfDigest(error.digest))
+        : 500;
       await refundIfRefused(status < 400);
       if (status < 500) await decision.settle("complete", { status });
       else if (request.signal.aborted) await decision.settle("cancelled");

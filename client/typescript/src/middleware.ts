@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { clusters, type Tollgate } from "./client.js";
 import { RejectedError, TollgateError } from "./errors.js";
 import { joinHeaders, unavailable } from "./session.js";
-import { withoutOrigin } from "./targets.js";
+import { type Paths, withoutOrigin } from "./targets.js";
 import type { Admission, AuthorizeRequest, HeadersLike, Optional } from "./types.js";
 
 /** The functions get the request, and in a Fetch-style handler also the platform's arguments. */
@@ -58,7 +58,7 @@ export async function admitIncoming<Args extends unknown[]>(
   options: string | RouteOptions<Args>,
   args: Args,
   layers: Layer[],
-  { rewritten, ...request }: Incoming & Optional<{ rewritten: string }>,
+  { rewritten, ...request }: Incoming & Optional<{ rewritten: Paths }>,
 ) {
   const { route, claims, ip, values } = typeof options === "string" ? { route: options } : options;
   const cluster = clusters.get(tollgate) ?? tollgate;
@@ -91,7 +91,7 @@ export async function admitIncoming<Args extends unknown[]>(
     const start = layers.length;
     let decision = await decide(request);
     if (!decision.allowed) return decision;
-    const second = rewritten ? await decide({ ...request, path: rewritten }) : undefined;
+    const second = rewritten ? await decide({ ...request, ...rewritten }) : undefined;
     if (second?.allowed) {
       const headers = { ...decision.response.headers, ...second.response.headers };
       const statuses = [...decision.statuses, ...second.statuses];

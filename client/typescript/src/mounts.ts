@@ -2,7 +2,7 @@
 
 import type { Call } from "./calls.js";
 import { CALL_HEADER, PATH_HEADER } from "./middleware.js";
-import { basePath, nextPath } from "./next.js";
+import { basePath, nextPath } from "./next-paths.js";
 import { environment } from "./runtime.js";
 import {
   activeHandles,
@@ -13,10 +13,7 @@ import {
   onOtherRequest,
   trySetHeader,
 } from "./servers.js";
-import { canBecome, type Line, parseTarget, withoutOrigin } from "./targets.js";
-
-/** Tells Tollgate that a mount may have removed a prefix which nothing shows. */
-export const UNKNOWN_PATH = "*";
+import { canBecome, type Line, parseTarget, UNKNOWN_PATH, withoutOrigin } from "./targets.js";
 
 interface LambdaEvent {
   requestContext?: unknown;

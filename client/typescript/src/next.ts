@@ -1,34 +1,41 @@
-// Next.js runs its middleware before a route, maybe on another machine, and hides `basePath`.
+// Next.js runs its middleware before a route, maybe on another machine.
 
 import { clusters, holdsOf, type Tollgate } from "./client.js";
 import { refundTickets } from "./holds.js";
 import { COUNTED_HEADER, countedBy, type Layer } from "./middleware.js";
+import { basePath, canonicalPath, nextPath, type NextRequest } from "./next-paths.js";
 import { trySetHeader } from "./servers.js";
+import { parseTarget } from "./targets.js";
 
 /** Lists all the request headers that the route gets, if the middleware changes one. */
 const OVERRIDES = "x-middleware-override-headers";
+const NEXT = "x-middleware-next";
 const REWRITE = "x-middleware-rewrite";
 /** Covers a cold start, and limits the use of a header that an application has echoed. */
 const COUNTED_MS = 60_000;
+/** One for each form of a request's path. */
+const SIGNATURES_MAX = 3;
 const HMAC = { name: "HMAC", hash: "SHA-256" };
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** The path with its `basePath`, if Next.js has made `request`. */
-export function nextPath(request: Request): string | undefined {
-  const { nextUrl } = request as { nextUrl?: { basePath?: string } };
-  if (!nextUrl) return undefined;
-  return (nextUrl.basePath ? "" : basePath()) + new URL(request.url).pathname;
+/** Middleware that returns nothing lets its route handle the request. */
+export function orNext({ sourcePage }: NextRequest, response: Response | undefined): Response {
+  if (response) return response;
+  if (/^\/(src\/)?(middleware|proxy)$/.test(sourcePage ?? ""))
+    return new Response(null, { headers: { [NEXT]: "1" } });
+  throw new TypeError("the protected handler returned nothing; return a `Response`");
 }
 
-export function basePath(): string {
-  // eslint-disable-next-line no-restricted-globals -- Next.js replaces this exact expression.
-  return typeof process === "undefined" ? "" : (process.env.__NEXT_ROUTER_BASEPATH ?? "");
+/** The status that Next.js sends for the exception of `redirect()`, `notFound()` and the like. */
+export function statusOfDigest(digest: unknown): string | undefined {
+  if (digest === "NEXT_NOT_FOUND") return "404";
+  return /^NEXT_(?:REDIRECT;.*|HTTP_ERROR_FALLBACK);(\d{3});?$/.exec(String(digest))?.[1];
 }
 
 /** Whether middleware lets a route handle the request. A proxied response has these headers too. */
 export function passesOn(request: Request, { headers }: Response): boolean {
-  return "nextUrl" in request && (headers.has("x-middleware-next") || headers.has(REWRITE));
+  return "nextUrl" in request && (headers.has(NEXT) || headers.has(REWRITE));
 }
 
 /** Returns why middleware cannot leave a request with these decisions to its route. */
@@ -48,7 +55,7 @@ export function findObstacle(tollgate: Tollgate, layers: Layer[]) {
 /** Tells the route which limits have counted the request, and how to refund them. */
 export async function passCounted(
   tollgate: Tollgate,
-  request: Request,
+  request: NextRequest,
   { headers }: Response,
   layers: Layer[],
 ): Promise<void> {
@@ -57,11 +64,15 @@ export async function passCounted(
   const [key, counted] = [await keyOf(tollgate), countedBy(tollgate, layers)];
   if (!key || !counted) return;
   const text = [Date.now(), counted, ...tickets].join(" ");
-  const { pathname } = new URL(headers.get(REWRITE) ?? request.url, request.url);
-  const signed = encode(`${request.method} ${pathname} ${text}`);
-  const signature = new Uint8Array(await crypto.subtle.sign(HMAC, key, signed)).join(".");
+  const { url, nextUrl: { basePath: base = "", pathname } = {} } = request;
+  // Which of these the route sees depends on its runtime and its host.
+  const targets = [url, headers.get(REWRITE) ?? url, pathname ? base + pathname : url];
+  const paths = new Set(targets.map((target) => canonicalPath(parseTarget(target).pathname)));
+  const sign = async (path: string) =>
+    new Uint8Array(await crypto.subtle.sign(HMAC, key, toSign(request, path, text))).join(".");
+  const signatures = (await Promise.all([...paths].map(sign))).join("/");
   const added: [string, string][] = headers.has(OVERRIDES) ? [] : [...request.headers];
-  for (const [name, value] of [...added, [COUNTED_HEADER, `${signature} ${text}`] as const]) {
+  for (const [name, value] of [...added, [COUNTED_HEADER, `${signatures} ${text}`] as const]) {
     headers.set(`x-middleware-request-${name}`, value);
     headers.set(OVERRIDES, [headers.get(OVERRIDES), name].filter(Boolean).join(","));
   }
@@ -69,20 +80,35 @@ export async function passCounted(
 
 /** Returns what the middleware has counted. A client that could forge it would pay nothing. */
 export async function takeCounted(tollgate: Tollgate, request: Request) {
-  const [signature = "", ...parts] = request.headers.get(COUNTED_HEADER)?.split(" ") ?? [];
+  const [signatures = "", ...parts] = request.headers.get(COUNTED_HEADER)?.split(" ") ?? [];
   const [time, marks, ...tickets] = parts;
   // A handler may echo or forward its headers.
   trySetHeader(request, COUNTED_HEADER);
   const key = await keyOf(tollgate);
   if (!key || !(Math.abs(Date.now() - Number(time)) < COUNTED_MS)) return undefined;
-  const path = nextPath(request) ?? new URL(request.url).pathname;
-  const signed = encode(`${request.method} ${path} ${parts.join(" ")}`);
-  const bytes = Uint8Array.from(signature.split("."), Number);
-  if (!(await crypto.subtle.verify(HMAC, key, bytes, signed))) return undefined;
+  if (!(await isSigned(key, request, signatures, parts.join(" ")))) return undefined;
   const refund = async () => {
     for (const ticket of tickets.splice(0)) await holdsOf.get(tollgate)?.refund(ticket);
   };
   return { marks, refund };
+}
+
+async function isSigned(key: CryptoKey, request: Request, signatures: string, text: string) {
+  const [known, { pathname }] = [nextPath(request), new URL(request.url)];
+  // A copy of a request does not say whether it has `basePath`.
+  for (const path of known ? [known] : [pathname, basePath() + pathname]) {
+    const signed = toSign(request, canonicalPath(path), text);
+    for (const signature of signatures.split("/", SIGNATURES_MAX)) {
+      const bytes = Uint8Array.from(signature.split("."), Number);
+      if (await crypto.subtle.verify(HMAC, key, bytes, signed)) return true;
+    }
+  }
+  return false;
+}
+
+/** A decoded path can have any separator. */
+function toSign({ method }: Request, path: string, text: string) {
+  return encode(JSON.stringify([method, path, text]));
 }
 
 /** The service's token is the only secret that middleware and routes share. */

@@ -7,6 +7,15 @@ export interface Line {
   originalUrl?: string;
 }
 
+/** A target, and the same one with or without a mount's prefix. */
+export interface Paths {
+  path: string;
+  otherPath?: string | undefined;
+}
+
+/** Tells Tollgate that a mount may have removed a prefix which nothing shows. */
+export const UNKNOWN_PATH = "*";
+
 /**
  * Parsing a whole URL would resolve its dot segments, which Tollgate must see. A URL without a host
  * stays whole and is refused, because parsers differ on where its path starts.
@@ -43,11 +52,16 @@ export function queryOf({ url = "/" }: Line): string {
   return searchParams.toString();
 }
 
+/** Turns each escape into one character, even if it is no UTF-8. */
+export function decodeEscapes(path: string): string {
+  return path.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
+    String.fromCharCode(parseInt(hex, 16)),
+  );
+}
+
 /** Routers decode a path and drop its slashes, which must not hide a mount. */
 function pathOf(target = "/"): string {
-  const decode = (_: string, hex: string) => String.fromCharCode(parseInt(hex, 16));
-  const path = parseTarget(target).pathname.replace(/%(?:25)*([\da-f]{2})/gi, decode);
-  return path
+  return decodeEscapes(parseTarget(target).pathname.replace(/%(25)+(?=[\da-f]{2})/gi, "%"))
     .replace(/[/\\]+/g, "/")
     .replace(/\/$/, "")
     .toLowerCase();

@@ -107,8 +107,108 @@ test("a route's path has its basePath", async (t) => {
   await handler(new Request("http://shop/a"));
   assert.deepEqual(
     calls("authorize").map((call) => call.other_path),
-    [undefined, "/b/a?q", undefined, "*"],
+    [undefined, "/b/a?q", "/a", "*"],
   );
+});
+
+test("a route knows its middleware's path in any form", async (t) => {
+  process.env.__NEXT_ROUTER_BASEPATH = "/b";
+  t.after(() => delete process.env.__NEXT_ROUTER_BASEPATH);
+  const rewrite = () =>
+    new Response(null, { headers: { "x-middleware-rewrite": "http://shop/b/new" } });
+  for (const [sent, seen, counted] of [
+    ["/b/old", "/old", "c1"],
+    ["/b/old", "/new", "c1"],
+    ["/b", "/", "c1"],
+    ["/b/o'brien", "/o%27brien", "c1"],
+    ["/b/a", "/a.rsc", "c1"],
+    ["/b/a", "/_next/data/id/a.json", "c1"],
+    ["/b/a", "/A", undefined],
+    ["/b/a", "/b/a", undefined],
+  ]) {
+    const { tollgate, calls } = await setup(t, { authorize: billed });
+    const headers = overridden(
+      await protect(tollgate, "api", rewrite)(nextRequest(sent, {}, "/b")),
+    );
+    await protect(tollgate, "api", ok)(nextRequest(seen, { headers }));
+    assert.equal(calls("authorize")[1].counted, counted, seen);
+  }
+});
+
+test("a route's denial refunds nested middleware", async (t) => {
+  const authorize = (count) => (count === 3 ? DENIED : billed(count));
+  const { tollgate, calls } = await setup(t, { authorize });
+  const inner = protect(tollgate, "b", () => undefined);
+  const request = Object.assign(nextRequest("/a"), { sourcePage: "/proxy" });
+  const headers = overridden(await protect(tollgate, "api", (request) => inner(request))(request));
+  await protect(tollgate, "c", ok)(nextRequest("/a", { headers }));
+  assert.deepEqual(
+    calls("settle").map((call) => call.ticket),
+    ["r1", "r2"],
+  );
+});
+
+test("the path of the running file is judged too", async (t) => {
+  let store;
+  fetch.__nextGetStaticStore = () => ({ getStore: () => store });
+  process.env.NEXT_RUNTIME = "nodejs";
+  t.after(() => (store = void delete process.env.NEXT_RUNTIME));
+  const withParams = (params) => ({ params: Promise.resolve(params) });
+  const authorize = (count) => (count === 2 ? DENIED : billed(count));
+  for (const [path, page, context, further, route = {}] of [
+    ["/old?q", "/(shop)/admin/route", undefined, "/admin?q"],
+    ["/old", "/a/[id]/[...all]/route", withParams({ id: "?", all: ["é", "b"] }), "/a/%3F/%C3%A9/b"],
+    ["/a/%62/", "/a/[id]/[[...all]]/route", withParams({ id: "b" }), undefined],
+    ["/a/b", "/a/[id]/route", undefined, undefined],
+    ["/old/b", "/a/[id]/route", undefined, "*"],
+    ["/old", undefined, withParams({}), "*"],
+    ["/old", "/admin/route", undefined, undefined, "api"],
+    ["/_next/data/id/admin.json", "/admin/route", undefined, "/admin", "api"],
+    ["/_next/data/id/index.json", "/", undefined, "/"],
+  ]) {
+    store = { page };
+    const { tollgate, calls } = await setup(t, { authorize });
+    await protect(tollgate, route, ok)(nextRequest(path), context);
+    const [first, second] = calls("authorize");
+    assert.deepEqual([first.path, second?.path ?? first.other_path], [path, further]);
+    assert.deepEqual(calls("settle"), second ? [{ ticket: "r1", end: "not_started" }] : []);
+  }
+
+  store = { page: "/a/route" };
+  const { tollgate, calls } = await setup(t, { authorize: billed });
+  const other = protect(tollgate, {}, ok);
+  await protect(tollgate, {}, () => other(nextRequest("/subrequest")))(nextRequest("/a"));
+  assert.deepEqual(
+    calls("authorize").map((call) => call.path),
+    ["/a", "/subrequest"],
+  );
+});
+
+test("a locale or the Pages Router hides no path", async (t) => {
+  for (const [path, pathname, sourcePage] of [
+    ["/b/fr/api/a?id=a", "/api/a", "/middleware"],
+    ["/b/old?id=a", "/old", "/api/[id]"],
+  ]) {
+    const { tollgate, calls } = await setup(t, { authorize: billed });
+    const nextUrl = { basePath: "/b", pathname };
+    await protect(tollgate, {}, ok)(Object.assign(nextRequest(path), { nextUrl, sourcePage }));
+    const second = calls("authorize")[1];
+    assert.deepEqual([second.path, second.other_path], ["/b/api/a?id=a", "/api/a?id=a"]);
+  }
+});
+
+test("redirect() and notFound() cost their status", async (t) => {
+  for (const [digest, status] of [
+    ["NEXT_REDIRECT;replace;/a;200;307;", 307],
+    ["NEXT_HTTP_ERROR_FALLBACK;403", 403],
+    ["NEXT_NOT_FOUND", 404],
+  ]) {
+    const { tollgate, first } = await setup(t, { authorize: HELD });
+    const handler = () => Promise.reject(Object.assign(new Error(), { digest }));
+    await assert.rejects(protect(tollgate, "api", handler)(nextRequest("/a")), { digest });
+    const settled = await first("settle");
+    assert.deepEqual([settled.end, settled.status], ["complete", status]);
+  }
 });
 
 test("runtimes that imitate Node can import the wrapper", () => {
