@@ -4,8 +4,9 @@
 import type { AsyncLocalStorage } from "node:async_hooks";
 import type { IncomingMessage } from "node:http";
 import { CALL_HEADER, type Layer } from "./middleware.js";
+import { anySignal } from "./runtime.js";
 import { addHeader, newStorage, onNodeRequest, trySetHeader } from "./servers.js";
-import { hasPathOf, type Line, queryOf } from "./targets.js";
+import { hasPathOf, type Line, parseTarget, queryOf } from "./targets.js";
 
 type Incoming = IncomingMessage & Line;
 
@@ -25,6 +26,8 @@ export interface Call {
   signal: AbortSignal;
   layers: Layer[];
   isRunning?: boolean;
+  /** Whether the protected handler of another path has made the request. */
+  isSubrequest?: boolean;
   /** Whether the handler has left its response to code that writes to Node's. */
   isDetached?: boolean;
   /** Whether the latest call inside this one has not reached its handler. Unset without a call. */
@@ -95,7 +98,7 @@ export function beginCall(request: Request, handler: unknown, args: unknown[]): 
   // A request passes each handler once, so this is another one.
   for (let at = outer; at; at = at.outer) if (at.handler === handler) outer = undefined;
   if (outer) outer.isInnerRefused = true;
-  if (outer && outer.signal !== signal) signal = AbortSignal.any([signal, outer.signal]);
+  if (outer && outer.signal !== signal) signal = anySignal([signal, outer.signal]);
   // Hono's Node server passes `incoming`, and other adapters `req` or the message itself.
   const passed = args.flatMap((arg) => {
     const { incoming, req } = Object(arg) as { incoming?: unknown; req?: unknown };
@@ -104,7 +107,13 @@ export function beginCall(request: Request, handler: unknown, args: unknown[]): 
   const incoming = [...passed, outer?.incoming, shared.context?.getStore()?.incoming]
     .filter((at): at is Incoming => "rawHeaders" in Object(at))
     .find((at) => hasPathOf(at, request));
-  return { outer, handler, line: request, incoming, signal, layers: [...(outer?.layers ?? [])] };
+  const caller = shared.context?.getStore()?.call;
+  const isSubrequest = outer
+    ? outer.isSubrequest === true
+    : caller !== undefined &&
+      parseTarget(caller.line.url ?? "").pathname !== parseTarget(request.url).pathname;
+  const layers = [...(outer?.layers ?? [])];
+  return { outer, handler, line: request, incoming, signal, layers, isSubrequest };
 }
 
 export async function runCall<T>(call: Call, request: Request, work: () => T) {

@@ -79,7 +79,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     const sent = options.sentUrl?.(...args) ?? findSent(call, request, rest);
     call.otherPath = pathIfOther(sent, request);
     const { otherPath, rewritten } =
-      !options.sentUrl && isInNext(request)
+      !options.sentUrl && !call.isSubrequest && isInNext(request)
         ? await findNextPaths(request, rest[0], call.otherPath, Boolean(options.route))
         : { otherPath: call.otherPath };
     const earlier = request.headers.has(COUNTED_HEADER)

@@ -1,28 +1,18 @@
 // Next.js chooses a handler by a path that its request does not show: after a rewrite, without a
 // locale, or from a data URL. Only some of its requests show `basePath`.
 
-import { environment } from "./runtime.js";
+import { findRunningFile, isNextRuntime } from "./next-files.js";
 import { decodeEscapes, parseTarget, type Paths, UNKNOWN_PATH } from "./targets.js";
 
 export interface NextRequest extends Request {
-  nextUrl?: { basePath?: string; pathname?: string };
-  /** The file of the middleware, or of an API route of the Pages Router. */
+  nextUrl?: { basePath?: string; pathname?: string; locale?: string };
   sourcePage?: string;
 }
 
 type Params = Record<string, string | string[] | undefined>;
 
-interface Storage {
-  /** Has the file of the App Router that runs; in Next.js 14, as `pagePath`. */
-  getStore(): { page?: string; pagePath?: string } | undefined;
-}
-
 /** Matches `[id]`, `[...all]` and `[[...all]]`. */
 const PARAMETER = /^\[+(?:\.{3})?(.+?)\]+$/;
-
-let storage: Storage | undefined;
-/** The path of the first protected request in each run of a route. */
-const firstPaths = new WeakMap<object, string>();
 
 export function basePath(): string {
   // eslint-disable-next-line no-restricted-globals -- Next.js replaces this exact expression.
@@ -34,9 +24,13 @@ export function nextPath({ nextUrl, url }: NextRequest): string | undefined {
   return nextUrl && (nextUrl.basePath ? "" : basePath()) + new URL(url).pathname;
 }
 
-/** Whether Next.js has made `request`, or runs a route that has copied it. */
+/** Whether Next.js has made `request`, or runs code that has copied it. */
 export function isInNext(request: Request): boolean {
-  return "nextUrl" in request || (runningRoute() !== undefined && request.headers.has("host"));
+  return "nextUrl" in request || (isNextRuntime() && request.headers.has("host"));
+}
+
+export function isMiddleware({ sourcePage = "" }: NextRequest): boolean {
+  return /^\/(src\/)?(middleware|proxy)$/.test(sourcePage);
 }
 
 /** Returns the further paths to judge. `sent` is the target as sent, if the request has another. */
@@ -51,9 +45,10 @@ export async function findNextPaths(
   const own = pathname.slice(shownBase.length) || "/";
   const otherPath = sent ?? (shownBase ? own + search : undefined);
   const seen = request.nextUrl ? own : withoutBase(parseTarget(sent ?? pathname).pathname);
-  if (sent === UNKNOWN_PATH || isSubrequest(seen)) return { otherPath };
+  if (sent === UNKNOWN_PATH) return { otherPath };
   // A named route is chosen already, and its expressions are about the path as sent.
-  const routed = isNamed ? fromDataUrl(seen) : await findRouted(request, context, seen);
+  if (isNamed && fromDataUrl(seen) === seen) return { otherPath };
+  const routed = isNamed ? plainPath(request, seen) : await findRouted(request, context, seen);
   if (routed === undefined) return { otherPath: UNKNOWN_PATH };
   if (comparable(routed) === comparable(seen)) return { otherPath };
   const [base, short] = [shownBase || basePath(), routed + search];
@@ -68,49 +63,51 @@ export function canonicalPath(path: string): string {
   return comparable(fromDataUrl(path).replace(/(\.rsc)+$/, ""));
 }
 
+/** The path without `basePath`, a locale, and the parts of a data URL. */
+export function plainPath({ nextUrl }: NextRequest, seen: string): string {
+  const { pathname = seen, locale } = nextUrl ?? {};
+  const path = fromDataUrl(pathname);
+  // With `skipMiddlewareUrlNormalize`, a data URL keeps its locale.
+  const hasLocale =
+    path !== pathname && locale && path.split("/")[1]?.toLowerCase() === locale.toLowerCase();
+  return hasLocale ? path.slice(locale.length + 1) || "/" : path;
+}
+
 /** Returns the path that has selected the running file, or undefined if that is unknown. */
 async function findRouted(request: NextRequest, context: unknown, seen: string) {
-  const { nextUrl, sourcePage = "" } = request;
+  const shown = plainPath(request, seen);
+  if (!isNextRuntime() || isMiddleware(request)) return shown;
   const passed = Object(context) as { params?: Params | Promise<Params> };
-  const route = runningRoute();
-  const file = route ?? (/^\/api(\/|$)/.test(sourcePage) ? sourcePage : undefined);
-  const shown = fromDataUrl(nextUrl?.pathname ?? seen);
-  // Only a route gets `params`, but its unit test has no runtime.
-  if (file === undefined)
-    return "params" in passed && environment("NEXT_RUNTIME") ? undefined : shown;
+  const file = findRunningFile();
+  // Only a route gets `params`.
+  if (!file) return "params" in passed ? undefined : shown;
 
   // Groups and slots are not part of a path.
-  const parts = file.split("/").filter((part) => !/^(\(.*\)|@.*|)$/.test(part));
-  if (route !== undefined && !("params" in passed) && file.includes("[")) {
-    const segments = comparable(shown).split("/").slice(1);
-    const fits = parts.every(
-      (part, at) => PARAMETER.test(part) || comparable(part) === segments[at],
-    );
-    return fits ? shown : undefined;
-  }
-  const [params, query] = [await passed.params, new URL(request.url).searchParams];
+  const parts = file.pattern.split("/").filter((part) => !/^(\(.*\)|@.*|)$/.test(part));
+  if (file.isPagesRouter)
+    return fill(parts, (name) => new URL(request.url).searchParams.getAll(name));
+  const params = await passed.params;
+  if ("params" in passed || !file.pattern.includes("["))
+    return fill(parts, (name) => [params?.[name] ?? []].flat());
+  const segments = comparable(shown).split("/").slice(1);
+  const fits = (part: string, at: number) =>
+    PARAMETER.test(part) || comparable(part) === segments[at];
+  return parts.every(fits) ? shown : undefined;
+}
+
+/** Returns undefined for values that no path has, which a client can cause through the query. */
+function fill(parts: string[], valuesOf: (name: string) => string[]): string | undefined {
   const segments = parts.flatMap((part) => {
     const name = PARAMETER.exec(part)?.[1];
     if (!name) return part;
-    const values = route === undefined ? query.getAll(name) : [params?.[name] ?? []].flat();
-    return values.map((value) => encodeURI(value).replace(/[/?#]/g, encodeURIComponent));
+    const values = valuesOf(name);
+    const fits = values.length === 1 || part.includes(values.length === 0 ? "[[" : "...");
+    return fits
+      ? values.map((value) => encodeURI(value).replace(/[/?#]/g, encodeURIComponent))
+      : "";
   });
+  if (segments.some((segment) => /^\.{0,2}$/.test(segment))) return undefined;
   return parseTarget(`/${segments.join("/")}`).pathname;
-}
-
-/** Returns the folder of the App Router's running route, such as `/(shop)/items/[id]`. */
-function runningRoute(): string | undefined {
-  // The application may wrap `fetch` later.
-  storage = (fetch as { __nextGetStaticStore?: () => Storage }).__nextGetStaticStore?.() ?? storage;
-  const store = storage?.getStore();
-  return (store?.page ?? store?.pagePath)?.match(/^(.*)\/route$/)?.[1];
-}
-
-/** A route may call the handlers of others, which its own file says nothing about. */
-function isSubrequest(path: string): boolean {
-  const store = runningRoute() === undefined ? undefined : storage?.getStore();
-  if (store && !firstPaths.has(store)) firstPaths.set(store, path);
-  return store !== undefined && firstPaths.get(store) !== path;
 }
 
 function withoutBase(path: string): string {

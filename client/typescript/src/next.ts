@@ -3,7 +3,14 @@
 import { clusters, holdsOf, type Tollgate } from "./client.js";
 import { refundTickets } from "./holds.js";
 import { COUNTED_HEADER, countedBy, type Layer } from "./middleware.js";
-import { basePath, canonicalPath, nextPath, type NextRequest } from "./next-paths.js";
+import {
+  basePath,
+  canonicalPath,
+  isMiddleware,
+  nextPath,
+  type NextRequest,
+  plainPath,
+} from "./next-paths.js";
 import { trySetHeader } from "./servers.js";
 import { parseTarget } from "./targets.js";
 
@@ -14,16 +21,15 @@ const REWRITE = "x-middleware-rewrite";
 /** Covers a cold start, and limits the use of a header that an application has echoed. */
 const COUNTED_MS = 60_000;
 /** One for each form of a request's path. */
-const SIGNATURES_MAX = 3;
+const SIGNATURES_MAX = 4;
 const HMAC = { name: "HMAC", hash: "SHA-256" };
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
 /** Middleware that returns nothing lets its route handle the request. */
-export function orNext({ sourcePage }: NextRequest, response: Response | undefined): Response {
+export function orNext(request: Request, response: Response | undefined): Response {
   if (response) return response;
-  if (/^\/(src\/)?(middleware|proxy)$/.test(sourcePage ?? ""))
-    return new Response(null, { headers: { [NEXT]: "1" } });
+  if (isMiddleware(request)) return new Response(null, { headers: { [NEXT]: "1" } });
   throw new TypeError("the protected handler returned nothing; return a `Response`");
 }
 
@@ -64,9 +70,11 @@ export async function passCounted(
   const [key, counted] = [await keyOf(tollgate), countedBy(tollgate, layers)];
   if (!key || !counted) return;
   const text = [Date.now(), counted, ...tickets].join(" ");
-  const { url, nextUrl: { basePath: base = "", pathname } = {} } = request;
+  const { url, nextUrl: { basePath: base = "", locale } = {} } = request;
+  const plain = plainPath(request, new URL(url).pathname.slice(base.length));
   // Which of these the route sees depends on its runtime and its host.
-  const targets = [url, headers.get(REWRITE) ?? url, pathname ? base + pathname : url];
+  const targets = [url, headers.get(REWRITE) ?? url, base + plain];
+  if (locale) targets.push(`${base}/${locale}${plain}`);
   const paths = new Set(targets.map((target) => canonicalPath(parseTarget(target).pathname)));
   const sign = async (path: string) =>
     new Uint8Array(await crypto.subtle.sign(HMAC, key, toSign(request, path, text))).join(".");

@@ -19,6 +19,17 @@ export function unref<Timer extends number | { unref(): unknown }>(timer: Timer)
   return timer;
 }
 
+/** The Edge Runtime of Next.js lacks `AbortSignal.any`. */
+export function anySignal(signals: AbortSignal[]): AbortSignal {
+  if (typeof AbortSignal.any === "function") return AbortSignal.any(signals);
+  const any = new AbortController();
+  for (const signal of signals) {
+    if (signal.aborted) any.abort(signal.reason);
+    signal.addEventListener("abort", () => any.abort(signal.reason));
+  }
+  return any.signal;
+}
+
 /** Settles as `work` does, or with undefined after `ms` or as soon as a signal aborts. */
 export function wait<T>(ms: number, work?: Promise<T>, ...signals: (AbortSignal | undefined)[]) {
   return new Promise<T | undefined>((resolve, reject) => {

@@ -24,6 +24,7 @@ export interface Handle {
 interface Runtime {
   AsyncLocalStorage?: typeof AsyncLocalStorage;
   subscribe?: typeof subscribe;
+  _cache?: Record<string, { exports?: Record<string, unknown> }>;
   process?: {
     getBuiltinModule?: (name: string) => Runtime | undefined;
     _getActiveHandles?: () => Handle[];
@@ -38,6 +39,12 @@ const load = (name: string) => node?.getBuiltinModule?.(name);
 export function newStorage<T>(): AsyncLocalStorage<T> | undefined {
   const Storage = runtime.AsyncLocalStorage ?? load("async_hooks")?.AsyncLocalStorage;
   return Storage && new Storage<T>();
+}
+
+/** Returns the exports of a CommonJS module that the process has loaded. */
+export function findLoaded(file: string) {
+  return Object.entries(load("module")?._cache ?? {}).find(([path]) => path.endsWith(file))?.[1]
+    .exports;
 }
 
 /** Calls `listener` before the application gets an ordinary request of HTTP/1. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import Module from "node:module";
 import { test } from "node:test";
 import { protect } from "tollgate-client/fetch";
 import { ALLOWED, billed, client, DENIED, HELD, setup } from "./mock.mjs";
@@ -150,7 +151,8 @@ test("a route's denial refunds nested middleware", async (t) => {
 
 test("the path of the running file is judged too", async (t) => {
   let store;
-  fetch.__nextGetStaticStore = () => ({ getStore: () => store });
+  const workAsyncStorage = { getStore: () => store };
+  Module._cache["/next/work-async-storage.external.js"] = { exports: { workAsyncStorage } };
   process.env.NEXT_RUNTIME = "nodejs";
   t.after(() => (store = void delete process.env.NEXT_RUNTIME));
   const withParams = (params) => ({ params: Promise.resolve(params) });
@@ -161,6 +163,12 @@ test("the path of the running file is judged too", async (t) => {
     ["/a/%62/", "/a/[id]/[[...all]]/route", withParams({ id: "b" }), undefined],
     ["/a/b", "/a/[id]/route", undefined, undefined],
     ["/old/b", "/a/[id]/route", undefined, "*"],
+    ...[undefined, "", "..", ["b", "c"]].map((id) => [
+      "/old",
+      "/a/[id]/route",
+      withParams({ id }),
+      "*",
+    ]),
     ["/old", undefined, withParams({}), "*"],
     ["/old", "/admin/route", undefined, undefined, "api"],
     ["/_next/data/id/admin.json", "/admin/route", undefined, "/admin", "api"],
@@ -175,6 +183,7 @@ test("the path of the running file is judged too", async (t) => {
   }
 
   store = { page: "/a/route" };
+  fetch.__nextGetStaticStore = () => workAsyncStorage;
   const { tollgate, calls } = await setup(t, { authorize: billed });
   const other = protect(tollgate, {}, ok);
   await protect(tollgate, {}, () => other(nextRequest("/subrequest")))(nextRequest("/a"));
@@ -184,16 +193,32 @@ test("the path of the running file is judged too", async (t) => {
   );
 });
 
-test("a locale or the Pages Router hides no path", async (t) => {
-  for (const [path, pathname, sourcePage] of [
-    ["/b/fr/api/a?id=a", "/api/a", "/middleware"],
-    ["/b/old?id=a", "/old", "/api/[id]"],
+test("the Edge Runtime hides no path", async (t) => {
+  const { any } = AbortSignal;
+  delete AbortSignal.any;
+  process.env.NEXT_RUNTIME = "edge";
+  t.after(() => {
+    AbortSignal.any = any;
+    delete process.env.NEXT_RUNTIME;
+    delete globalThis._ENTRIES;
+  });
+  for (const [path, entry, pathname = path] of [
+    ["/fr/api/a", "middleware", "/api/a"],
+    ["/_next/data/id/FR/api/a.json", "middleware"],
+    ["/old", "pages/api/[id]"],
+    ["/old", "app/api/a/route"],
   ]) {
+    globalThis._ENTRIES = { [`middleware_${entry}`]: {} };
     const { tollgate, calls } = await setup(t, { authorize: billed });
-    const nextUrl = { basePath: "/b", pathname };
-    await protect(tollgate, {}, ok)(Object.assign(nextRequest(path), { nextUrl, sourcePage }));
-    const second = calls("authorize")[1];
-    assert.deepEqual([second.path, second.other_path], ["/b/api/a?id=a", "/api/a?id=a"]);
+    const nextUrl = { basePath: "/b", pathname, locale: "fr" };
+    const inner = protect(tollgate, "api", ok);
+    const outer = protect(tollgate, {}, ({ url }) => inner(new Request(url)));
+    await outer(Object.assign(nextRequest(`/b${path}?id=a`), { nextUrl }));
+    const [, second, third] = calls("authorize");
+    assert.deepEqual(
+      [second.path, second.other_path, third.counted],
+      ["/b/api/a?id=a", "/api/a?id=a", "c1c2"],
+    );
   }
 });
 
