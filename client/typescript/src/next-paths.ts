@@ -60,7 +60,7 @@ export async function findNextPaths(
 
 /** Removes the differences between the paths that middleware and its route get. */
 export function canonicalPath(path: string): string {
-  return comparable(fromDataUrl(path).replace(/(\.rsc)+$/, ""));
+  return comparable(fromDataUrl(path).replace(/(?<!\.rsc)(\.rsc)+$/, ""));
 }
 
 /** The path without `basePath`, a locale, and the parts of a data URL. */
@@ -115,6 +115,8 @@ function withoutBase(path: string): string {
 }
 
 function fromDataUrl(path: string): string {
+  // Without this test, a path that repeats the prefix takes quadratic time.
+  if (!/\.json\/?$/.test(path)) return path;
   return path.replace(/\/_next\/data\/[^/]+\/(?:index|(.*))\.json\/?$/, "/$1");
 }
 
