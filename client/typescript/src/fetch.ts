@@ -17,6 +17,7 @@ import {
 } from "./middleware.js";
 import { findSent, hasPeerInBun, pathIfOther, recordPaths } from "./mounts.js";
 import {
+  admitRewrite,
   findObstacle,
   orNext,
   passCounted,
@@ -103,9 +104,8 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
     if (!decision) return new Response(null, { status: CLIENT_LEFT });
     if (otherPath === UNKNOWN_PATH && "reason" in decision && decision.reason === "ambiguous_route")
       tollgate.reportError(new TollgateError("unverified_path", UNKNOWN_PATH_ADVICE));
-    const { status, body } = decision.response;
+    if (!decision.allowed) return toResponse(decision.response);
     const headers = encodeHeaders(decision.response.headers);
-    if (!decision.allowed) return new Response(body || null, { status, headers });
     // Deno and Bun cannot undo an upgrade, so a handler that has lost one slot gets no more.
     if (wantsUpgrade && hasLostSlot && layers.some(losesSlot)) {
       await refund(layers);
@@ -133,6 +133,15 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
         await refundIfRefused(
           response.status < 400 && !Number(response.headers.get("grpc-status")),
         );
+      const denial =
+        isPassedOn &&
+        !options.route &&
+        !options.sentUrl &&
+        (await admitRewrite(tollgate, request, response, layers));
+      if (denial) {
+        await refund(layers);
+        return toResponse(denial);
+      }
       const obstacle = isPassedOn && findObstacle(tollgate, layers);
       if (obstacle) {
         await refund(layers);
@@ -149,9 +158,11 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       }
       // Neither a WebSocket's response nor `Response.error()` can be copied.
       if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
-      // An inner call has passed on the marks of this one too.
-      if (isPassedOn && call.isInnerRefused !== false)
+      if (isPassedOn) {
+        // An outer call may add a decision or replace the response, so it signs all marks again.
+        call.outer?.layers.push(...layers.slice(outer.length));
         await passCounted(tollgate, request, response, layers);
+      }
       return decision.held ? await settleAfterBody(call, response, decision) : response;
     } catch (error) {
       // Frameworks send a thrown response, or the status of a thrown HTTP error.
@@ -191,6 +202,10 @@ function readAhead(request: Request) {
     clearTimeout(timer);
     reader?.cancel().catch(() => undefined);
   };
+}
+
+function toResponse({ status, headers, body }: Admission["response"]): Response {
+  return new Response(body || null, { status, headers: encodeHeaders(headers) });
 }
 
 function losesSlot({ isKept, admission }: Layer): boolean {

@@ -68,8 +68,23 @@ export function plainPath({ nextUrl }: NextRequest, seen: string): string {
   const { pathname = seen, locale } = nextUrl ?? {};
   const path = fromDataUrl(pathname);
   // With `skipMiddlewareUrlNormalize`, a data URL keeps its locale.
-  const hasLocale =
-    path !== pathname && locale && path.split("/")[1]?.toLowerCase() === locale.toLowerCase();
+  return path === pathname ? path : withoutLocale(path, locale);
+}
+
+/** The paths of a target that middleware rewrites to, unless it is on another host. */
+export function pathsOfRewrite(
+  { url, headers, nextUrl }: NextRequest,
+  target: string,
+): Paths | undefined {
+  const { host, pathname, search } = new URL(target, url);
+  if (host !== new URL(url).host && host !== headers.get("host")) return undefined;
+  const { basePath: base = "", locale } = nextUrl ?? {};
+  const short = withoutLocale(fromDataUrl(withoutBase(pathname, base)), locale) + search;
+  return { path: base + short, otherPath: base ? short : undefined };
+}
+
+function withoutLocale(path: string, locale: string | undefined): string {
+  const hasLocale = locale && path.split("/")[1]?.toLowerCase() === locale.toLowerCase();
   return hasLocale ? path.slice(locale.length + 1) || "/" : path;
 }
 
@@ -110,8 +125,8 @@ function fill(parts: string[], valuesOf: (name: string) => string[]): string | u
   return parseTarget(`/${segments.join("/")}`).pathname;
 }
 
-function withoutBase(path: string): string {
-  return `${path}/`.startsWith(`${basePath()}/`) ? path.slice(basePath().length) || "/" : path;
+function withoutBase(path: string, base = basePath()): string {
+  return `${path}/`.startsWith(`${base}/`) ? path.slice(base.length) || "/" : path;
 }
 
 function fromDataUrl(path: string): string {

@@ -2,13 +2,14 @@
 
 import { clusters, holdsOf, type Tollgate } from "./client.js";
 import { refundTickets } from "./holds.js";
-import { COUNTED_HEADER, countedBy, type Layer } from "./middleware.js";
+import { COUNTED_HEADER, countedBy, type Layer, refund } from "./middleware.js";
 import {
   basePath,
   canonicalPath,
   isMiddleware,
   nextPath,
   type NextRequest,
+  pathsOfRewrite,
   plainPath,
 } from "./next-paths.js";
 import { trySetHeader } from "./servers.js";
@@ -42,6 +43,29 @@ export function statusOfDigest(digest: unknown): string | undefined {
 /** Whether middleware lets a route handle the request. A proxied response has these headers too. */
 export function passesOn(request: Request, { headers }: Response): boolean {
   return "nextUrl" in request && (headers.has(NEXT) || headers.has(REWRITE));
+}
+
+/** Decides on the target of a rewrite, whose handler may be unprotected. Returns any refusal. */
+export async function admitRewrite(
+  tollgate: Tollgate,
+  request: Request,
+  { headers }: Response,
+  layers: Layer[],
+) {
+  const [target, cluster] = [headers.get(REWRITE), clusters.get(tollgate) ?? tollgate];
+  const paths = target && pathsOfRewrite(request, target);
+  const first = layers.find((at) => at.cluster === cluster && !at.request.route);
+  if (!paths || !first) return undefined;
+  const rewritten = { ...first.request, ...paths };
+  const admission = await tollgate
+    .admit({ ...rewritten, counted: countedBy(tollgate, layers) || undefined })
+    .catch(async (error: unknown) => {
+      await refund(layers);
+      throw error;
+    });
+  if (admission.allowed) layers.push({ cluster, request: rewritten, admission });
+  else if (!("reason" in admission && admission.reason === "no_route")) return admission.response;
+  return undefined;
 }
 
 /** Returns why middleware cannot leave a request with these decisions to its route. */
@@ -80,10 +104,12 @@ export async function passCounted(
     new Uint8Array(await crypto.subtle.sign(HMAC, key, toSign(request, path, text))).join(".");
   const signatures = (await Promise.all([...paths].map(sign))).join("/");
   const added: [string, string][] = headers.has(OVERRIDES) ? [] : [...request.headers];
+  const names = new Set(headers.get(OVERRIDES)?.split(",").filter(Boolean));
   for (const [name, value] of [...added, [COUNTED_HEADER, `${signatures} ${text}`] as const]) {
     headers.set(`x-middleware-request-${name}`, value);
-    headers.set(OVERRIDES, [headers.get(OVERRIDES), name].filter(Boolean).join(","));
+    names.add(name);
   }
+  headers.set(OVERRIDES, [...names].join(","));
 }
 
 /** Returns what the middleware has counted. A client that could forge it would pay nothing. */
@@ -95,10 +121,10 @@ export async function takeCounted(tollgate: Tollgate, request: Request) {
   const key = await keyOf(tollgate);
   if (!key || !(Math.abs(Date.now() - Number(time)) < COUNTED_MS)) return undefined;
   if (!(await isSigned(key, request, signatures, parts.join(" ")))) return undefined;
-  const refund = async () => {
+  const refundAll = async () => {
     for (const ticket of tickets.splice(0)) await holdsOf.get(tollgate)?.refund(ticket);
   };
-  return { marks, refund };
+  return { marks, refund: refundAll };
 }
 
 async function isSigned(key: CryptoKey, request: Request, signatures: string, text: string) {

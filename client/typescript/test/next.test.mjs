@@ -136,6 +136,35 @@ test("a route knows its middleware's path in any form", async (t) => {
   }
 });
 
+test("middleware judges the target of its rewrite", async (t) => {
+  for (const [target, status, judged, refunded] of [
+    [
+      "http://shop/b/admin?q",
+      DENIED.response.status,
+      ["/b/admin?q", "/admin?q", "c1c2"],
+      ["r1", "r2"],
+    ],
+    ["http://other/admin", 200, undefined, []],
+  ]) {
+    const authorize = (count) => (count === 3 ? DENIED : billed(count));
+    const { tollgate, calls } = await setup(t, { authorize });
+    const rewrite = () => new Response(null, { headers: { "x-middleware-rewrite": target } });
+    const inner = protect(tollgate, "b", rewrite);
+    const response = await protect(tollgate, {}, (it) => inner(it))(nextRequest("/b/a", {}, "/b"));
+    const third = calls("authorize")[2];
+    assert.deepEqual(
+      [response.status, third && [third.path, third.other_path, third.counted]],
+      [status, judged],
+    );
+    assert.deepEqual(
+      calls("settle")
+        .map((call) => call.ticket)
+        .sort(),
+      refunded,
+    );
+  }
+});
+
 test("a route's denial refunds nested middleware", async (t) => {
   const authorize = (count) => (count === 3 ? DENIED : billed(count));
   const { tollgate, calls } = await setup(t, { authorize });
