@@ -179,6 +179,7 @@ fn add_guards(
         Cause::Ordinary => Surcharge::Unbilled,
         Cause::Spelling if request.method == "HEAD" && read.method == "GET" => Surcharge::Unbilled,
         Cause::Spelling | Cause::Mount => Surcharge::All,
+        Cause::MountedRoute => Surcharge::WholeBill,
         Cause::UnreadForm => Surcharge::None,
     };
     let own = LimitInput { request, identity: &allowed.identity, route: &allowed.rule.id, now };

@@ -45,7 +45,11 @@ impl Authorizer {
         }
         let mut readings = self.find_readings(route, &other)?;
         let (method, target) = (request.method, target.to_owned());
-        readings.push(Reading { route, method, target, cause: Cause::Mount });
+        // A catch-all route must not bill a request whose route as sent costs less.
+        let has_precedence =
+            !lacks_prefix && route.id != own.id && own.matcher.path.matches(path.matched());
+        let cause = if has_precedence { Cause::MountedRoute } else { Cause::Mount };
+        readings.push(Reading { route, method, target, cause });
         // A route's own expressions are about the path as sent.
         if lacks_prefix || !names_path(own) {
             readings.retain(|reading| reading.route.id != own.id);

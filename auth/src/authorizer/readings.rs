@@ -38,6 +38,8 @@ pub(super) enum Cause {
     Spelling,
     /// The application has removed a prefix from the path.
     Mount,
+    /// The same, and for the path as sent, this route takes precedence over the request's own.
+    MountedRoute,
     /// The request's form may name any method.
     UnreadForm,
 }
@@ -51,7 +53,7 @@ impl Cause {
                 "cannot check this form for a `_method` field; send another Content-Type, such as \
                  application/json",
             ),
-            Self::Mount => Denial::with_message(
+            Self::Mount | Self::MountedRoute => Denial::with_message(
                 reasons::AMBIGUOUS_ROUTE,
                 "the path has other rules with its mount's prefix than without, and both cannot \
                  apply; name the route in the middleware, or let it match both paths",

@@ -19,6 +19,8 @@ pub(crate) enum Surcharge {
     /// Limits that are not billed. The others are ignored.
     Unbilled,
     All,
+    /// All limits, and the request's own route may bill nothing beyond them.
+    WholeBill,
 }
 
 /// A request's use of one counter.
@@ -50,6 +52,7 @@ pub(crate) fn merge_limits(
     let mut billed = present.iter().flatten().filter(|it| it.limit.is_billed());
     let may_bill =
         billed.all(|one| charges.iter().any(|it| it.has_counter_of(one) && it.hits >= one.hits));
+    is_complete &= may_bill || surcharge != Surcharge::WholeBill;
     for charge in &charges {
         let same = present.iter().enumerate().find_map(|(index, one)| {
             Some((index, one.as_ref().filter(|one| one.has_counter_of(charge))?))

@@ -24,6 +24,7 @@ routes:
   - {id: export, match: {path: /export}, auth: keys, limits: [other]}
   - {id: chat, match: {path: /chat}, auth: keys, limits: [plan, slots]}
   - {id: free, match: {path: /free}, auth: none}
+  - {id: status, match: {path: /v1/status}, auth: keys}
   - {id: item, match: {path: "/items/{id}"}, auth: keys, limits: [items]}
   - {id: rest, match: {path: /*}, auth: keys, limits: [plan], allow: "!request.path.startsWith('/old/')"}
 "#;
@@ -50,6 +51,7 @@ async fn mount_hides_no_guard() -> anyhow::Result<()> {
         ("priced", "/priced", "/pro/priced", "ambiguous_route"),
         ("area", "/area", "*", "ambiguous_route"),
         ("", "/en/export", "/export", "ambiguous_route"),
+        ("", "/status", "/v1/status", "ambiguous_route"),
         ("", "/en/chat", "/chat", "ambiguous_route"),
         ("", "/ann", "/a/../v1/staff/ann", "not_canonical"),
     ] {
@@ -68,6 +70,8 @@ async fn mounted_request_has_one_bill() -> anyhow::Result<()> {
         ("", "/hello", "/en/hello", 1),
         ("", "/en/search", "/search", 10),
         ("", "/en/free", "/free", 1),
+        ("", "/hello", "/v2/hello", 1),
+        ("", "/search", "/v2/search", 10),
         ("", "/free", "/v2/free", 1),
         ("", "/en/old/ann", "/old/ann", 1),
         ("", "/v2/admin/users", "/admin/users", 1),
