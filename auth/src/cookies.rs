@@ -24,6 +24,30 @@ pub(crate) fn read_as<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<It
     })
 }
 
+/// The value of a cookie, if there is one. `None` if servers may read different values.
+pub(crate) fn unambiguous<'a>(headers: &Headers<'a>, name: &str) -> Option<Option<&'a str>> {
+    let lines = || headers.all("cookie");
+    let strict = || lines().flat_map(|line| cookies(line, Syntax::Strict));
+    let sent =
+        strict().find_map(|cookie| value(cookie, name)).map(str::from_utf8).transpose().ok()?;
+    // Python also splits at spaces, and nowhere between quotes.
+    let words = lines().flat_map(|line| line.split(u8::is_ascii_whitespace));
+    let readings = lines().chain(words).flat_map(|text| {
+        [Syntax::Strict, Syntax::Lenient].map(|syntax| values_read_as(text, name, syntax))
+    });
+    if !readings.flatten().all(|it| Some(unquote(it.as_bytes())) == sent.map(str::as_bytes)) {
+        return None;
+    }
+    let Some(text) = sent else { return Some(None) };
+    let has_open_quote = |it: Cookie<'_>| it.text.iter().filter(|it| **it == b'"').count() % 2 == 1;
+    // Some servers decode these, and no client needs them.
+    let hides_letter = text.split('%').skip(1).any(|rest| {
+        let byte = rest.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        byte.is_some_and(|byte| byte.is_ascii_alphanumeric() || b"-._\0".contains(&byte))
+    });
+    (!hides_letter && !text.contains('\\') && !strict().any(has_open_quote)).then_some(sent)
+}
+
 /// The request's cookies in one line, without those of these names. Empty, if there are no others.
 pub(crate) fn without(headers: &Headers<'_>, names: &[&str]) -> Vec<u8> {
     let mut remaining = Vec::new();
@@ -55,8 +79,11 @@ fn syntax_of(headers: &Headers<'_>) -> Syntax {
 /// A cookie's value without its quotes, if it has this name.
 fn value<'a>(cookie: Cookie<'a>, name: &str) -> Option<&'a [u8]> {
     let (_, value) = cookie.pair().filter(|(sent, _)| *sent == name.as_bytes())?;
-    let quoted = value.strip_prefix(b"\"").and_then(|value| value.strip_suffix(b"\""));
-    Some(quoted.unwrap_or(value))
+    Some(unquote(value))
+}
+
+fn unquote(value: &[u8]) -> &[u8] {
+    value.strip_prefix(b"\"").and_then(|value| value.strip_suffix(b"\"")).unwrap_or(value)
 }
 
 #[cfg(test)]

@@ -190,7 +190,7 @@ impl Denial {
     /// A denial without challenges.
     pub const fn new(reason: ErrorCode) -> Self {
         let kind = match reason.status() {
-            400 => DenialKind::Invalid,
+            400 | 413 | 415 => DenialKind::Invalid,
             401 => DenialKind::Unauthenticated,
             403 => DenialKind::Forbidden,
             404 => DenialKind::NoRoute,
@@ -217,7 +217,9 @@ impl Denial {
     /// A denial that tells the client what to correct.
     pub fn with_message(reason: ErrorCode, message: &str) -> Self {
         let denial = Self::new(reason);
-        Self { response: Some(Arc::new(CustomResponse::new(denial.kind, message))), ..denial }
+        let response =
+            CustomResponse { status: reason.status(), ..CustomResponse::new(denial.kind, message) };
+        Self { response: Some(Arc::new(response)), ..denial }
     }
 
     /// The HTTP status.

@@ -8,6 +8,7 @@ mod algorithm;
 mod api_key;
 mod authn_result;
 mod authorizer;
+mod body;
 mod certificate;
 mod claim;
 mod cookies;
@@ -39,8 +40,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, EdgeGuards, FORM_METHODS_KEY, OTHER_PATH_KEY, Provider,
-    ProviderKind, ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
+    AuthVerdict, Authorized, Authorizer, EdgeGuards, OTHER_PATH_KEY, Provider, ProviderKind,
+    ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateField, CertificateNames, CertificateSettings, CertificateSource, Certificates,
@@ -55,9 +56,9 @@ pub use self::identity::{
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{
-    BODY_KEY, Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute,
-    LimitInput, Location, OnMissing, Price, REPORTS_END_KEY, REQUEST_SIZE_KEY, ResponseCost,
-    RouteLimit, Tier, Tiers, Uncounted, UsageSource, ValueSource, body_context_value,
+    Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute, LimitInput,
+    Location, OnMissing, Price, REPORTS_END_KEY, ResponseCost, RouteLimit, Tier, Tiers, Uncounted,
+    UsageSource, ValueSource,
 };
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,

@@ -5,8 +5,13 @@ use tollgate_core::declare_errors;
 declare_errors! {
     /// All of these reasons.
     pub list ALL {
-        /// A value that a limit counts by occurs with different contents, or is a list.
+        /// A value that a rule reads is repeated, or spelled so that upstreams read it differently.
         AMBIGUOUS_VALUE = 400 "ambiguous_value",
+        /// Rules read a body that exceeds the route's `max_body_size` or Envoy's
+        /// `max_request_bytes`, or a check request exceeds `bounds.max_message_size`.
+        BODY_TOO_LARGE = 413 "body_too_large",
+        /// Rules read a body that is compressed, or has another media type or charset.
+        UNSUPPORTED_BODY = 415 "unsupported_body",
         /// The client certificate's name has a control character.
         CERTIFICATE_NAME_CONTROL = 400 "certificate_name_control",
         /// The client certificate's name is too long.
@@ -35,8 +40,8 @@ declare_errors! {
         /// A limit's `cost` or `reserve` failed, is not a whole number from 0 to 2^53, or must
         /// keep more than 384 bytes of the request until the response.
         INVALID_COST = 400 "invalid_cost",
-        /// A limit counts by an expression that failed, or by a member of a body that is not JSON,
-        /// or in which that member is an object, a list or longer than 4 KiB.
+        /// A limit counts by an expression that failed, or a rule cannot read the body or one of
+        /// its members. See `docs/bodies.md#unreadable-bodies`.
         INVALID_VALUE = 400 "invalid_value",
         /// The request lacks a value that a limit with `on_missing: deny` counts by.
         MISSING_VALUE = 400 "missing_value",
@@ -63,8 +68,7 @@ declare_errors! {
         RESERVED_HEADER = 400 "reserved_header",
         /// The request has different credentials where only one is allowed.
         SEVERAL_CREDENTIALS = 400 "several_credentials",
-        /// Envoy's check request is undecodable or exceeds `bounds.max_message_size`. Leave
-        /// `with_request_body` unset.
+        /// Envoy's check request is undecodable. With `with_request_body`, set `pack_as_bytes`.
         UNREADABLE_REQUEST = 400 "unreadable",
         /// The credential has a space, a control character or a non-ASCII character. For `Bearer
         /// TOKEN`, the provider's `from` needs `scheme: Bearer`.
@@ -198,9 +202,11 @@ declare_errors! {
         /// report when a request ends. Use Tollgate's edge, Envoy as in `docs/proxies.md`, or
         /// `Authorize` with `can_hold`.
         END_NOT_REPORTED = 503 "end_not_reported",
-        /// A limit counts by the request body, which the proxy did not supply. Only Tollgate's edge
-        /// does, and a standalone edge only if its version and configuration know the limit. A
-        /// caller of `Authorize` sends it in `values`.
+        /// The process will exit before a queued request of Envoy is due. Retry the request.
+        SHUTTING_DOWN = 503 "shutting_down",
+        /// A rule reads the request body, which the proxy did not supply. Envoy needs
+        /// `with_request_body`, a standalone edge a version and configuration that know the rule,
+        /// and a caller of `Authorize` sends it in `values`. Forward auth never has it.
         VALUE_UNAVAILABLE = 503 "value_unavailable",
     }
 }

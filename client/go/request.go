@@ -20,7 +20,7 @@ type Request struct {
 	Header        http.Header       `json:"-"`                        // with the credentials
 	IP            string            `json:"ip,omitempty"`             // the client's, maybe with a port
 	Certificate   string            `json:"certificate,omitempty"`    // the client's, verified, as PEM
-	Values        map[string]string `json:"values,omitempty"`         // by "context:NAME" or "body:/POINTER"
+	Values        map[string]string `json:"values,omitempty"`         // by "context:NAME", "body" or "body:/POINTER"
 	IncludeClaims bool              `json:"include_claims,omitempty"` // fills Identity.Claims
 
 	mountedPath string // Path without a prefix that the application has removed

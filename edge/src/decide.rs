@@ -15,6 +15,7 @@ use tollgate_core::name_set::NameSet;
 use tollgate_core::path::NormalizedPath;
 
 use crate::access_record::LoggedCaller;
+use crate::body_reader::BodyReading;
 use crate::meter::Completion;
 use crate::request_trace::RequestTrace;
 use crate::upstream::Caller;
@@ -87,8 +88,8 @@ impl DecisionRequest<'_> {
 /// The edge's input for a request's limits, and the decider's output.
 #[derive(Default)]
 pub struct AdmissionState {
-    /// The members of the body that limits count by.
-    pub body: Vec<BodyValues>,
+    /// What the route's rules need of the body.
+    pub body: BodyReading,
     /// Whether the edge can hold the request back.
     pub may_wait: bool,
     /// Whether the edge logs [`Self::applied`].
@@ -109,15 +110,6 @@ pub struct AdmissionState {
 
 // Omits the body's values, which may be secret.
 tollgate_core::partial_debug!(AdmissionState { may_wait, .. });
-
-/// One member of a request's JSON body.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BodyValues {
-    /// The decider's name for the member.
-    pub key: Arc<str>,
-    /// The value of each occurrence; `None` if the body or the member is unreadable.
-    pub values: Option<Vec<String>>,
-}
 
 /// The decision on a request.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ mod acme_challenge;
 mod admission;
 mod admission_bounds;
 mod affinity;
+mod body_reader;
 mod buffer;
 mod cache_policy;
 mod caching;
@@ -82,13 +83,14 @@ pub use self::access_record::{
     AccessRecord, LegRecord, LoggedCaller, MirrorResult, RequestObserver,
 };
 pub use self::acme_challenge::AcmeChallenges;
+pub use self::body_reader::{BodyReader, BodyReading, RequestBody};
 pub use self::cache_policy::CachePolicy;
 pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
 pub use self::compression::{Coding, Compression};
 pub use self::connection::{Settings, serve};
 pub use self::cors::Cors;
-pub use self::decide::{AdmissionState, Allowed, BodyValues, Decide, DecisionRequest, EdgeVerdict};
+pub use self::decide::{AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict};
 pub use self::denial_formats::{DenialFormats, DeniedRequest, FormattedDenial};
 pub use self::exchange::Edge;
 pub use self::framing::{Http2Body, MergingStream, OpenBodies, ReadTimeouts, RefusedHead};

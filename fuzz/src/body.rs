@@ -1,13 +1,17 @@
-//! Fuzzes JSON body edits: removed members are gone, and only retained members remain.
+//! Fuzzes request bodies: edits leave no removed or unlisted member, and rules read what a parser
+//! reads.
 
 use serde_json::Value;
+use tollgate_auth::Headers;
+use tollgate_edge::{BodyReader, RequestBody};
 use tollgate_json::{Edits, Json, Pointer, trim};
 
 const SECRET: &str = "secret";
 
 /// Panics if a removed or unlisted member survives, unedited text changes, or the output is not
-/// JSON.
+/// JSON. Also panics if a rule reads another value than `serde_json`.
 pub fn body(data: &[u8]) {
+    check_reader(data);
     let Some(text) = str::from_utf8(data).ok() else { return };
     let Ok(json) = Json::parse(text) else { return };
     assert_eq!(json.to_string().as_bytes(), trim(data));
@@ -32,6 +36,25 @@ pub fn body(data: &[u8]) {
             other => other.is_null(),
         };
         assert!(is_filtered, "{left}");
+    }
+}
+
+fn check_reader(data: &[u8]) {
+    let keys = ["tollgate.member:/id", "tollgate.member:/*/id", "tollgate.form:id"];
+    let Some(reader) = BodyReader::new(keys, None, None) else { return };
+    let read = |content_type: &str| {
+        let headers = Headers::by_line(vec![("content-type", content_type.as_bytes())]);
+        let reading = reader.read("POST", &headers, RequestBody::Whole(data));
+        assert!(reading.entries().all(|(_, entry)| entry.len() <= 32 << 10));
+        serde_json::from_str::<Vec<Value>>(&reading.context[0].1).ok()
+    };
+    for form in ["application/x-www-form-urlencoded", "multipart/form-data; boundary=b"] {
+        assert!(read(form).is_none() || data.is_empty());
+    }
+    let parsed = serde_json::from_slice::<Value>(data);
+    if let (Some(found), Ok(parsed)) = (read("application/json"), parsed) {
+        assert_eq!(found.len(), usize::from(parsed.get("id").is_some()));
+        assert!(found.iter().all(|it| !it.is_string() || *it == parsed["id"]));
     }
 }
 

@@ -22,6 +22,8 @@ pub struct ExtAuthz {
     pub http: Option<SocketAddr>,
     /// The token for a gRPC listener that is closed to anonymous callers.
     pub token: Option<String>,
+    /// The settings for sending bodies.
+    pub with_request_body: Option<Value>,
 }
 
 impl ExtAuthz {
@@ -34,6 +36,9 @@ impl ExtAuthz {
             "failure_mode_allow": self.failure_mode_allow,
             "encode_raw_headers": self.encode_raw_headers,
         });
+        if let Some(settings) = &self.with_request_body {
+            config["with_request_body"] = settings.clone();
+        }
         if self.http.is_some() {
             let names = json!({"patterns": [{"prefix": "x-"}]});
             config["http_service"] = json!({

@@ -56,15 +56,18 @@ features:
     except:
       api: *skipped
   - id: body_values
-    title: counting by the [request body](../counting.md#the-request-body)
+    title: counting by the [request body](../bodies.md); Envoy needs `with_request_body`
     except:
-      envoy: &no_body {text: 503 (`value_unavailable`), expect: {status: 503}}
+      agent: &no_body {text: 503 (`value_unavailable`), expect: {status: 503}}
+  - id: body_rules
+    title: policies, conditions and costs that read the body
+    except:
       agent: *no_body
+      api: *skipped
   - id: queues
-    title: "[queues](../limits.md#queue-requests)"
+    title: "[queues](../limits.md#queue-requests); behind Envoy, within the call's timeout"
     except:
-      envoy: &no_queue {text: 429 unless a hit is free}
-      agent: *no_queue
+      agent: {text: 429 unless a hit is free}
       api: {text: with `max_wait_seconds`}
   - id: holds
     title: "[concurrency limits](../concurrency.md) and [costs from the response](../costs.md)"

@@ -1,7 +1,7 @@
 //! Describes the providers, and what routes require of a request.
 
-use super::{Authorizer, Provider, Route, RouteAccess, Rule};
-use crate::{RequestPart, Requirement};
+use super::{Authorizer, Provider, ROUTE_KEY, Route, RouteAccess, Rule};
+use crate::{AuthRequest, RequestPart, Requirement};
 
 impl Authorizer {
     /// All providers.
@@ -12,6 +12,15 @@ impl Authorizer {
     /// The rule of the route of this name.
     pub fn rule(&self, route: &str) -> Option<&Rule> {
         self.table.by_id.get(route).map(|route| &*route.rule)
+    }
+
+    /// The ID of the route that a proxy names for a request, or that the request matches.
+    pub fn route_of<'a>(&'a self, request: &AuthRequest<'a>) -> Option<&'a str> {
+        request.context_value(ROUTE_KEY).or_else(|| {
+            let (host, path) = self.normalize(request).ok()?;
+            let route = self.find_rule(request, &host, &path, &path.alternatives().ok()?);
+            Some(&*route.ok()?.id)
+        })
     }
 
     /// Whether the client's address selects any route, or any route's rules read it.

@@ -45,7 +45,6 @@ pub use self::guards::EdgeGuards;
 pub use self::mounts::OTHER_PATH_KEY;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
-pub use self::readings::FORM_METHODS_KEY;
 pub use self::request_part::RequestPart;
 pub use self::rule::{RouteAccess, Rule};
 use self::table::Route;
@@ -196,7 +195,10 @@ impl Authorizer {
             match evaluate(policy) {
                 PolicyResult::Allow => {}
                 PolicyResult::Deny => return Err(rule.forbid(&identity, reasons::POLICY)),
-                PolicyResult::Error(reason) => return Err(rule.forbid(&identity, reason)),
+                PolicyResult::Error(reason) => {
+                    policy.check_request(request).map_err(|denial| *denial)?;
+                    return Err(rule.forbid(&identity, reason));
+                }
             }
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());

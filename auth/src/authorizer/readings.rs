@@ -5,16 +5,14 @@
 use smallvec::smallvec;
 use tollgate_core::mcp;
 use tollgate_core::method_override::{self, Form};
+use tollgate_core::request_body::FORM_METHODS_KEY;
 use tollgate_core::route::{HeaderLookup as _, Lookalike, Match, Resemblance, RouteRequest};
 
 use super::ROUTE_KEY;
 use super::table::{Route, RuleTable, UNNAMED_METHOD};
+use crate::body::{self, BodyError};
 use crate::policy::Terms;
 use crate::{AuthRequest, Denial, reasons};
-
-/// The context key under which the edge passes a form's `_method` fields, in the form of
-/// [`body_context_value`](crate::body_context_value).
-pub const FORM_METHODS_KEY: &str = "tollgate.form_methods";
 
 /// Each reading is authorized like a request. An honest request has two or three at most.
 const READINGS_MAX: usize = 16;
@@ -200,11 +198,10 @@ impl RuleTable {
             _ => {}
         }
         if self.lookalikes.spellings().form_methods && is_form(request) {
-            let read =
-                request.context_value(FORM_METHODS_KEY).map(serde_json::from_str::<Vec<String>>);
-            match read {
-                Some(Ok(fields)) => add(&fields.join(","), Cause::Spelling),
-                None if request.headers.all("content-length").eq([b"0"]) => {}
+            match body::entry::<String>(request, FORM_METHODS_KEY) {
+                Ok(fields) => add(&fields.join(","), Cause::Spelling),
+                Err(BodyError::Unavailable) if request.headers.all("content-length").eq([b"0"]) => {
+                }
                 _ => add("GET,PUT,PATCH,DELETE", Cause::UnreadForm),
             }
         }

@@ -91,6 +91,14 @@ impl Rule {
         self.allow.iter().map(|it| &**it).chain(of_limits)
     }
 
+    /// The keys of the [entries](tollgate_core::request_body) that the route reads.
+    pub fn body_keys(&self) -> impl Iterator<Item = &str> {
+        let first = self.first.iter().map(|(_, policy)| policy);
+        let policies = self.allow.iter().chain(&self.shadow).chain(first);
+        let of_limits = self.limits.iter().flat_map(RouteLimit::body_keys);
+        policies.flat_map(|policy| policy.body_keys()).chain(of_limits)
+    }
+
     /// Whether a client at this address may use the route.
     #[inline]
     pub(super) fn allows_source(&self, source: Option<IpAddr>) -> bool {

@@ -3,21 +3,18 @@
 use std::time::Duration;
 
 use tollgate_core::descriptor::{HITS_MAX, Override};
+use tollgate_core::request_body::{BodyFault, REQUEST_SIZE_KEY};
 use tollgate_core::response::{ResponseSummary, Usage};
 
 use super::field_mask::masks_usage;
 use super::{Cost, Estimate, LimitInput, ResponseCost, RouteLimit, Uncounted};
+use crate::body::{self, BodyError};
 use crate::policy::Values;
 use crate::reasons;
 
 /// The context key with which a proxy promises to report the request's end. Envoy sets it to
 /// `true`. A standalone edge sets it to the ID that it has chosen for the holds.
 pub const REPORTS_END_KEY: &str = "tollgate.reports_end";
-
-/// The context key for the size of the request's body, in the form of
-/// [`body_context_value`](super::body_context_value): its bytes, its output cap or an empty text,
-/// its number of choices, and its model. A cap that the upstream may ignore starts with `+`.
-pub const REQUEST_SIZE_KEY: &str = "tollgate.request_size";
 
 /// Bytes of the variables that one cost saves. Those of all of a route's limits travel through
 /// Envoy in one descriptor value, and a client must not be able to make that too long.
@@ -81,11 +78,16 @@ impl RouteLimit {
                 "a field mask must select the whole usage, from which the request is charged";
             return Err(self.refuse(reasons::INVALID_COST, message));
         }
+        cost.expression.0.check_request(input.request).map_err(|denial| self.reject(denial))?;
         let saved = save(cost, input);
         if !serde_json::to_vec(&saved).is_ok_and(|text| text.len() <= SAVED_BYTES_MAX) {
             let message =
                 format!("the values that the request's cost reads exceed {SAVED_BYTES_MAX} bytes");
             return Err(self.refuse(reasons::INVALID_COST, &message));
+        }
+        if saved.iter().any(|saved| cost.expression.fails_for_body(saved)) {
+            let message = "the request's body lacks a valid member that its cost needs";
+            return Err(self.refuse(reasons::INVALID_COST, message));
         }
         let (hits, is_default) = match cost.is_estimated_from_request {
             true => self.estimate_from_request(cost, &saved, hits, input)?,
@@ -109,11 +111,15 @@ impl RouteLimit {
         default_cap: u64,
         input: &LimitInput<'_>,
     ) -> Result<(u64, bool), Uncounted> {
-        let Some(size) = input.request.context_value(REQUEST_SIZE_KEY) else {
-            let message = "the proxy did not supply the request body for the cost's estimate";
-            return Err(self.refuse(reasons::VALUE_UNAVAILABLE, message));
+        let size = match body::entry::<String>(input.request, REQUEST_SIZE_KEY) {
+            Ok(size) if size.is_empty() => Some(Default::default()),
+            Ok(size) => <[String; 4]>::try_from(size).ok(),
+            Err(error @ (BodyError::Unavailable | BodyError::Fault(BodyFault::TooLarge))) => {
+                return Err(self.reject(error.to_denial("the size of the request").into()));
+            }
+            Err(_) => None,
         };
-        let Ok([bytes, cap, choices, model]) = serde_json::from_str::<[String; 4]>(size) else {
+        let Some([bytes, cap, choices, model]) = size else {
             let message = "cannot estimate the request's cost: the body must be application/json, \
                            name one model, and be compressed only with gzip or deflate";
             return Err(self.refuse(reasons::INVALID_VALUE, message));

@@ -2,6 +2,7 @@
 //! and with which quota. Nothing is charged here.
 
 mod attribute;
+mod body_keys;
 mod canonical;
 mod field_mask;
 mod hold;
@@ -20,15 +21,17 @@ use ipnet::IpNet;
 use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::{NAMED_KEY, Quota};
+use tollgate_core::request_body::BodyFault;
 
 pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute};
-pub use self::hold::{HoldSettings, REPORTS_END_KEY, REQUEST_SIZE_KEY};
+pub use self::hold::{HoldSettings, REPORTS_END_KEY};
 pub use self::input::LimitInput;
 pub(crate) use self::merge::{Surcharge, merge_limits};
 pub use self::response_cost::{CostBasis, Estimate, Price, ResponseCost, UsageSource};
 use self::source::ValueFault;
-pub use self::source::{BODY_KEY, Location, ValueSource, body_context_value};
+pub use self::source::{Location, ValueSource};
 pub use self::tiers::{Tier, Tiers};
+use crate::body::BodyError;
 use crate::{
     CustomResponse, Denial, Expression, Policy, PolicyResult, Renames, network_contains, reasons,
 };
@@ -62,7 +65,7 @@ pub struct RouteLimit {
     pub cost: Cost,
     /// Present if a request holds its hits until it ends.
     pub hold: Option<Arc<HoldSettings>>,
-    /// The longest time for which the edge queues a request.
+    /// The longest time for which a request is queued.
     pub wait: Duration,
     /// Replaces the usual response to a request that is over the limit.
     pub response: Option<Arc<CustomResponse>>,
@@ -128,7 +131,7 @@ impl RouteLimit {
                 }
                 Err(fault) => {
                     values.truncate(start);
-                    return Err(self.uncounted(attribute, fault));
+                    return Err(self.uncounted(attribute, fault, input));
                 }
             }
         }
@@ -204,16 +207,6 @@ impl RouteLimit {
         self.quota.is_some_and(|quota| quota.is_billed())
     }
 
-    /// The context keys of the members of the body that the limit counts by.
-    pub fn body_keys(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.by.iter().filter_map(|(_, attribute)| match attribute {
-            LimitAttribute::Value(source) if let Location::Body(key) = &source.location => {
-                Some(key)
-            }
-            _ => None,
-        })
-    }
-
     /// This limit as an earlier version of a route uses it: with that version's values, condition
     /// and cost.
     #[must_use]
@@ -221,8 +214,12 @@ impl RouteLimit {
         let by =
             self.by.iter().map(|own| earlier.by.iter().find(|it| it.0 == own.0).unwrap_or(own));
         let (route_when, cost) = (earlier.route_when.clone(), earlier.cost.clone());
+        // The edge of that version reads only the members that it knows.
+        let is_known = |key: &str| earlier.body_keys().any(|it| it == key);
+        let is_readable = self.when.iter().flat_map(|it| it.body_keys()).all(is_known);
         Self {
             by: by.cloned().collect(),
+            when: if is_readable { &self.when } else { &earlier.when }.clone(),
             route_when,
             cost,
             hold: earlier.hold.clone(),
@@ -253,6 +250,9 @@ impl RouteLimit {
         if source.is_some_and(|source| self.exempt.iter().any(|it| network_contains(it, source))) {
             return Err(Uncounted::Skipped("exempt"));
         }
+        for condition in self.when.iter().chain(&self.route_when) {
+            condition.check_request(input.request).map_err(|denial| self.reject(denial))?;
+        }
         // Only a plain `false` lifts a limit, or a client could do so by causing an error.
         let is_false = |condition: &Arc<Policy>| {
             let results = input.evaluate(|context| condition.evaluate(context));
@@ -271,6 +271,7 @@ impl RouteLimit {
             Cost::One => Some(1),
             Cost::Fixed(hits) => Some(*hits),
             Cost::Expression(expression) => {
+                expression.0.check_request(input.request).map_err(|denial| self.reject(denial))?;
                 let costs = input.evaluate(|context| expression.number(context).ok());
                 costs.into_iter().reduce(|one, other| Some(one?.max(other?))).flatten()
             }
@@ -286,7 +287,16 @@ impl RouteLimit {
     }
 
     #[cold]
-    fn uncounted(&self, attribute: &LimitAttribute, fault: ValueFault) -> Uncounted {
+    fn uncounted(
+        &self,
+        attribute: &LimitAttribute,
+        fault: ValueFault,
+        input: &LimitInput<'_>,
+    ) -> Uncounted {
+        if let Some(Err(denial)) = attribute.expression().map(|it| it.check_request(input.request))
+        {
+            return self.reject(denial);
+        }
         let place = match attribute {
             LimitAttribute::Value(source) => source.describe(),
             LimitAttribute::Key => "an API key".to_owned(),
@@ -300,18 +310,23 @@ impl RouteLimit {
             ValueFault::Ambiguous => {
                 (reasons::AMBIGUOUS_VALUE, format!("the request has several values for {place}"))
             }
-            ValueFault::Invalid => (reasons::INVALID_VALUE, format!("cannot read {place}")),
+            ValueFault::Invalid
+            | ValueFault::Body(
+                BodyError::Value | BodyError::Fault(BodyFault::MediaType | BodyFault::Encoding),
+            ) => (reasons::INVALID_VALUE, format!("cannot read {place}")),
             ValueFault::Unavailable => {
                 (reasons::VALUE_UNAVAILABLE, format!("the proxy did not supply {place}"))
             }
+            ValueFault::Body(error) => return self.reject(error.to_denial(&place).into()),
         };
         self.refuse(reason, &message)
     }
 
     fn refuse(&self, reason: ErrorCode, message: &str) -> Uncounted {
-        if self.is_shadow {
-            return Uncounted::Skipped(reason.name());
-        }
-        Uncounted::Refused(Box::new(Denial::with_message(reason, message)))
+        self.reject(Box::new(Denial::with_message(reason, message)))
+    }
+
+    fn reject(&self, denial: Box<Denial>) -> Uncounted {
+        if self.is_shadow { Uncounted::Skipped(denial.reason) } else { Uncounted::Refused(denial) }
     }
 }

@@ -8,16 +8,14 @@ use std::sync::Arc;
 use tollgate_core::mcp;
 use tollgate_core::path::{PathOptions, normalize};
 use tollgate_core::query::values_read_as;
+use tollgate_core::request_body::{BODY_KEY, FORM_KEY};
 use tollgate_core::route::{Match, PathPattern};
 
 use super::canonical::{canonical, label};
 use super::input::LimitInput;
+use crate::body::{self, BodyError};
 use crate::policy::EvaluationError;
 use crate::{AuthRequest, Expression, HeaderSource, cookies};
-
-/// Followed by a JSON pointer, the context key under which the edge passes a member of the body:
-/// see [`body_context_value`].
-pub const BODY_KEY: &str = "tollgate.body:";
 
 /// Standard headers whose one value often has commas.
 const COMMA_HEADERS: [&str; 6] =
@@ -54,7 +52,7 @@ pub enum Location {
     },
     /// A claim of the JWT.
     Claim(HeaderSource),
-    /// A member of the JSON body, by its context key.
+    /// A member of the JSON body or a field of a form, by its context key.
     Body(Arc<str>),
     /// The result of an expression.
     Expression(Arc<Expression>),
@@ -67,10 +65,12 @@ pub(super) enum ValueFault {
     Missing,
     /// The name occurs with different values.
     Ambiguous,
-    /// The body or the path is unreadable, or the expression failed.
+    /// The path is unreadable, or the expression failed.
     Invalid,
     /// The proxy cannot supply the value.
     Unavailable,
+    /// The body is unreadable, or was not supplied.
+    Body(BodyError),
 }
 
 impl ValueSource {
@@ -79,7 +79,9 @@ impl ValueSource {
         match &self.location {
             Location::Header(_) | Location::Query(_) | Location::Cookie(_) | Location::Path => true,
             Location::Capture { .. } | Location::Claim(_) | Location::Body(_) => false,
-            Location::Expression(expression) => !expression.inputs().has_identity,
+            Location::Expression(expression) => {
+                !expression.inputs().has_identity && !expression.inputs().has_body
+            }
         }
     }
 
@@ -89,7 +91,8 @@ impl ValueSource {
             Location::Claim(_) => false,
             Location::Path => !matches.is_some_and(|matches| matches.path.is_literal()),
             Location::Expression(expression) => {
-                expression.inputs().has_parameters || expression.inputs().has_target
+                let inputs = expression.inputs();
+                inputs.has_parameters || inputs.has_target || inputs.has_body
             }
             _ => true,
         }
@@ -104,7 +107,10 @@ impl ValueSource {
             Location::Path => "the path".to_owned(),
             Location::Capture { name, .. } => format!("the path parameter `{name}`"),
             Location::Claim(_) => "a claim of the JWT".to_owned(),
-            Location::Body(key) => format!("`{}` in the JSON body", &key[BODY_KEY.len()..]),
+            Location::Body(key) => match key.strip_prefix(FORM_KEY) {
+                Some(name) => format!("the form field `{name}`"),
+                None => format!("`{}` in the JSON body", &key[BODY_KEY.len()..]),
+            },
             Location::Expression(_) => "a value that a rate limit needs".to_owned(),
         }
     }
@@ -133,10 +139,11 @@ impl ValueSource {
             // The issuer has signed it, so the client cannot respell it.
             Location::Claim(claim) => claim.plain(input.identity).unwrap_or_default(),
             Location::Body(key) => {
-                let list = request.context_value(key).ok_or(ValueFault::Unavailable)?;
-                let all: Vec<String> =
-                    serde_json::from_str(list).map_err(|_| ValueFault::Invalid)?;
-                self.agreed(all.into_iter().map(Cow::Owned))?
+                let all: Vec<String> = body::entry(request, key).map_err(ValueFault::Body)?;
+                // Rack, PHP and Go look for a form's field in the query too.
+                let field = key.strip_prefix(FORM_KEY).into_iter();
+                let in_query = field.flat_map(|name| values_read_as(request.query(), name));
+                self.agreed(all.into_iter().map(Cow::Owned).chain(in_query))?
             }
             Location::Expression(expression) => self.evaluate(expression, input)?,
         };
@@ -222,10 +229,4 @@ impl ValueSource {
     fn spelling<'a>(&self, value: Cow<'a, str>) -> Cow<'a, str> {
         if self.is_exact { value } else { canonical(value) }
     }
-}
-
-/// The context's value under [`BODY_KEY`]: a JSON list with the value of each occurrence of the
-/// member, or `null` if the body is unreadable.
-pub fn body_context_value(values: Option<&[String]>) -> String {
-    serde_json::Value::from(values).to_string()
 }

@@ -17,6 +17,7 @@ use regex::Regex;
 use super::cel_env::{OVER, Opaque};
 use super::error::{ErrorKind, PolicyError};
 use super::expression::Inputs;
+use super::named::Member;
 use super::parsing::ParsedExpr;
 use super::variables::{RESPONSE_ROOTS, ROOTS, Table};
 
@@ -29,6 +30,9 @@ pub(super) const DEPTH_MAX: usize = 32;
 /// Maximum loop nesting.
 pub(super) const LOOPS_MAX: usize = 2;
 
+/// Names in a pointer, as many as the reader of bodies follows.
+pub(super) const POINTER_STEPS_MAX: usize = 16;
+
 /// An expression with all names bound.
 pub(super) struct BoundExpr {
     tree: IdedExpr,
@@ -39,6 +43,10 @@ pub(super) struct BoundExpr {
     pub(super) variables: BTreeSet<String>,
     /// The expression's string literals and patterns.
     pub(super) texts: Vec<Box<str>>,
+    /// The members of the request's body that it names.
+    pub(super) members: Vec<Member>,
+    /// Whether it names any of those, or a cookie.
+    pub(super) has_named: bool,
 }
 
 /// Which entries of a table an expression can see.
@@ -73,10 +81,11 @@ impl BoundExpr {
         let ParsedExpr { mut tree, source } = parsed;
         let mut binder = Binder::new(&source);
         binder.node(&mut tree)?;
-        let Binder { patterns, selection, variables, texts, .. } = binder;
+        let Binder { patterns, selection, variables, texts, members, .. } = binder;
         let mut inputs = Inputs::default();
         variables.iter().for_each(|variable| inputs.add(variable));
-        Ok(Self { tree, patterns, selection, inputs, variables, texts })
+        let has_named = inputs.has_body || variables.contains(Table::Cookies.name());
+        Ok(Self { tree, patterns, selection, inputs, variables, texts, members, has_named })
     }
 
     pub(super) fn expression(&self) -> &IdedExpr {
@@ -97,6 +106,7 @@ pub(super) struct Binder<'s> {
     source: &'s SourceInfo,
     pub(super) patterns: Vec<Opaque<Regex>>,
     pub(super) texts: Vec<Box<str>>,
+    pub(super) members: Vec<Member>,
     selection: [Selection; Table::COUNT],
     variables: BTreeSet<String>,
     /// The variables of the loops around the node, the innermost last.
@@ -108,8 +118,8 @@ pub(super) struct Binder<'s> {
 impl<'s> Binder<'s> {
     fn new(source: &'s SourceInfo) -> Self {
         let selection = [const { Selection::Named(Vec::new()) }; Table::COUNT];
-        let (patterns, texts, loops, variables) = Default::default();
-        Self { source, patterns, texts, selection, variables, loops, nodes: 0, depth: 0 }
+        let (patterns, texts, members, loops, variables) = Default::default();
+        Self { source, patterns, texts, members, selection, variables, loops, nodes: 0, depth: 0 }
     }
 
     pub(super) fn error(&self, id: u64, error: ErrorKind) -> PolicyError {
@@ -182,6 +192,9 @@ impl<'s> Binder<'s> {
             if let Some(variable) = self.variable(id, &operand, &field)? {
                 self.variables.insert(variable.clone());
                 return match Table::from_name(&variable) {
+                    Some(table @ (Table::Body | Table::Cookies)) => {
+                        Err(self.error(id, ErrorKind::Unnamed(table.name())))
+                    }
                     _ if test => Ok(Expr::Ident(variable + "?")),
                     Some(table) if Table::OF_RESPONSE.contains(&table) => {
                         Err(self.error(id, ErrorKind::Unnamed(table.name())))
@@ -229,8 +242,15 @@ impl<'s> Binder<'s> {
         let Some(table) = Table::from_node(node).filter(|it| !is_shadowed(it)) else {
             return Ok(false);
         };
-        if table == Table::ResponseBody && !name.starts_with('/') {
-            return Err(self.error(node.id, ErrorKind::Pointer(name.to_owned())));
+        if matches!(table, Table::Body | Table::ResponseBody) && !name.starts_with('/') {
+            return Err(self.error(node.id, ErrorKind::Pointer(table.name(), name.to_owned())));
+        }
+        if table == Table::Body {
+            let steps = name.split('/').skip(1);
+            if steps.clone().any(str::is_empty) || steps.count() > POINTER_STEPS_MAX {
+                return Err(self.error(node.id, ErrorKind::Member));
+            }
+            self.member(name);
         }
         if table.has_headers() && name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return Err(self.error(node.id, ErrorKind::UpperCase(name.to_owned())));

@@ -8,6 +8,7 @@ use tollgate_core::re2;
 use super::binding::{Binder, call, meter};
 use super::cel_env::{ADD, CONTAINS_IP, MATCHES, Opaque};
 use super::error::{ErrorKind, PolicyError, excerpt};
+use super::named::has_wildcard;
 use super::variables::Table;
 use crate::trusted_proxy::parse_network;
 
@@ -65,6 +66,7 @@ impl Binder<'_> {
             _ => {}
         }
         if matches!(name, op::INDEX | op::IN) && self.bind_lookup(&mut expr)? {
+            self.note_members(&expr);
             return Ok(Expr::Call(expr));
         }
         if let Some(target) = &mut expr.target {
@@ -74,6 +76,7 @@ impl Binder<'_> {
         if matches!(expr.func_name.as_str(), op::EQUALS | op::NOT_EQUALS) {
             self.check_comparison(id, &expr.args)?;
         }
+        self.note_members(&expr);
         if expr.func_name == op::LOGICAL_NOT {
             // Equivalent, and avoids the error that the CEL library builds for each `!`.
             expr.func_name = op::CONDITIONAL.to_owned();
@@ -92,7 +95,11 @@ impl Binder<'_> {
             [name, table] => (table, name),
             _ => return Ok(false),
         };
+        let is_body = Table::from_node(table) == Some(Table::Body);
         match string_literal(name) {
+            Some(name) if is_body && expr.func_name == op::IN && has_wildcard(name) => {
+                Err(self.error(table.id, ErrorKind::Wildcard(name.to_owned())))
+            }
             Some(name) => self.entry(table, name),
             None => Ok(false),
         }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use cel::common::ast::SourceInfo;
 
-use super::binding::{DEPTH_MAX, LOOPS_MAX, NODES_MAX};
+use super::binding::{DEPTH_MAX, LOOPS_MAX, NODES_MAX, POINTER_STEPS_MAX};
 use super::calls::{FUNCTIONS, MACROS, METHODS};
 use super::parsing::SOURCE_BYTES_MAX;
 use super::variables::{RESPONSE_ROOTS, ROOTS};
@@ -122,8 +122,15 @@ pub(super) enum ErrorKind {
     TooEarly,
     #[error("`{0}` must be indexed by a string literal, as in `{0}['…']`")]
     Unnamed(&'static str),
-    #[error("`response.body` is indexed by one JSON pointer: write `response.body['/{0}']`")]
-    Pointer(String),
+    #[error("`{0}` is indexed by one JSON pointer: write `{0}['/{1}']`")]
+    Pointer(&'static str, String),
+    #[error(
+        "a pointer into `request.body` has 1 to {POINTER_STEPS_MAX} names, each after one `/`, as \
+         in `/params/name`"
+    )]
+    Member,
+    #[error("a pointer with `*` always gives a list: write `size(request.body['{0}']) > 0`")]
+    Wildcard(String),
 }
 
 /// Texts of other libraries are cut: they may repeat the whole expression.

@@ -23,8 +23,11 @@ pub enum ResultType {
 /// The kinds of variables that an expression reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Inputs {
-    /// Headers or query parameters, which a client can set without changing what it asks for.
+    /// Headers, cookies or query parameters, which a client can set without changing what it asks
+    /// for.
     pub has_parameters: bool,
+    /// Members of the request's body.
+    pub has_body: bool,
     /// The method, host or path.
     pub has_target: bool,
     /// The identity, claims or route, which are unknown before authentication.
@@ -120,7 +123,8 @@ impl Inputs {
     /// Notes a variable, such as `request.path`.
     pub(super) fn add(&mut self, variable: &str) {
         match variable {
-            "request.headers" | "request.query" => self.has_parameters = true,
+            "request.headers" | "request.query" | "request.cookies" => self.has_parameters = true,
+            "request.body" => self.has_body = true,
             "request.method" | "request.host" | "request.path" => self.has_target = true,
             "request.source_ip" | "request.time" | "context" => {}
             _ if variable.starts_with("response.") => self.has_response = true,

@@ -15,6 +15,7 @@ mod cel_env;
 mod context;
 mod error;
 mod expression;
+mod named;
 mod networks;
 mod parsing;
 #[cfg(test)]
@@ -140,6 +141,18 @@ impl Policy {
         saved: &[&Values],
         then: impl FnOnce(Result<&dyn Val, EvalError>) -> T,
     ) -> T {
+        let (named, only_named);
+        let saved = match context.filter(|_| self.bound.has_named && saved.is_empty()) {
+            None => saved,
+            Some(context) => {
+                named = match self.read_named(context.request) {
+                    Ok(named) => named,
+                    Err(denial) => return then(Err(EvalError::Unreadable(denial.reason))),
+                };
+                only_named = [&named];
+                &only_named
+            }
+        };
         let variables = Variables::new(context, saved, &self.bound);
         let mut scope = cel::Context::with_env(Arc::clone(&CEL_ENV));
         scope.set_variable_resolver(&variables);
@@ -174,6 +187,8 @@ enum EvalError {
     Type(ExecutionError),
     TooCostly,
     Failed,
+    /// A member of the body or a cookie is unreadable, for the reason with this name.
+    Unreadable(&'static str),
 }
 
 impl EvalError {
@@ -191,12 +206,16 @@ impl EvalError {
         }
     }
 
-    const fn reason(&self) -> ErrorCode {
+    fn reason(&self) -> ErrorCode {
         match self {
             Self::Missing => reasons::POLICY_MISSING,
             Self::Type(_) => reasons::POLICY_TYPE,
             Self::TooCostly => reasons::POLICY_TOO_COSTLY,
             Self::Failed => reasons::POLICY_FAILED,
+            Self::Unreadable(name) => {
+                let known = reasons::ALL.iter().find(|it| it.name() == *name);
+                known.copied().unwrap_or(reasons::POLICY_FAILED)
+            }
         }
     }
 }

@@ -22,7 +22,18 @@ impl Expression {
             let value = cel::Value::try_from(variables.variable(name)?.as_ref()).ok()?;
             Some((name.clone(), values::to_json(&value)))
         };
-        self.0.bound.variables.iter().filter_map(saved).collect()
+        let named = self.0.bound.has_named.then(|| self.0.read_named(context.request).ok());
+        let others = self.0.bound.variables.iter().filter_map(saved);
+        others.chain(named.flatten().unwrap_or_default()).collect()
+    }
+
+    /// Whether the members of this request's body fail the cost whatever the response is. The
+    /// request would then pay only its estimate.
+    pub(crate) fn fails_for_body(&self, saved: &Values) -> bool {
+        self.inputs().has_body
+            && !self.0.reads("usage.model")
+            && self.selection() == ResponseSelection::default()
+            && self.run_cost(saved, &sample(&self.0)).is_none()
     }
 
     /// The parts of a response that the expression names.

@@ -65,7 +65,11 @@ pub(super) fn check(
 }
 
 fn run_sample(policy: &Policy, context: &PolicyContext<'_>, types: &[&str]) -> SampleResult {
-    policy.run(Some(context), &[&response::sample(policy)], |found| match found {
+    // A member of the body can have any type, so the sample has none.
+    let cookies = policy.bound.selection(Table::Cookies).names().iter().map(|name| (&**name, "1"));
+    let mut saved = response::sample(policy);
+    saved.insert(Table::Cookies.name().to_owned(), cookies.collect());
+    policy.run(Some(context), &[&saved], |found| match found {
         Ok(value) if types.contains(&value.get_type().name()) => SampleResult::Expected,
         Ok(value) => SampleResult::Other(value.get_type().name().to_owned()),
         Err(EvalError::Type(
@@ -79,7 +83,9 @@ fn run_sample(policy: &Policy, context: &PolicyContext<'_>, types: &[&str]) -> S
         Err(EvalError::TooCostly) => {
             SampleResult::AlwaysFails("the evaluation takes too many steps".to_owned())
         }
-        Err(EvalError::Missing | EvalError::Failed) => SampleResult::Inconclusive,
+        Err(EvalError::Missing | EvalError::Failed | EvalError::Unreadable(_)) => {
+            SampleResult::Inconclusive
+        }
     })
 }
 

@@ -17,7 +17,10 @@ use crate::IdentityField;
 
 /// Every name that an expression can begin with, and its fields; a root without any is a value.
 pub(super) const ROOTS: [(&str, &[&str]); 7] = [
-    ("request", &["method", "path", "host", "query", "headers", "source_ip", "time"]),
+    (
+        "request",
+        &["method", "path", "host", "query", "headers", "cookies", "body", "source_ip", "time"],
+    ),
     ("identity", &["user", "email", "client", "roles", "scopes", "tier", "provider", "anonymous"]),
     ("claims", &[]),
     ("route", &[]),
@@ -40,6 +43,8 @@ tollgate_core::named_enum! {
         Query = "request.query",
         Claims = "claims",
         PolicyContext = "context",
+        Body = "request.body",
+        Cookies = "request.cookies",
         ResponseHeaders = "response.headers",
         ResponseTrailers = "response.trailers",
         ResponseBody = "response.body",
@@ -50,6 +55,15 @@ impl Table {
     pub(super) const COUNT: usize = Self::ALL.len();
     pub(super) const OF_RESPONSE: [Self; 3] =
         [Self::ResponseHeaders, Self::ResponseTrailers, Self::ResponseBody];
+
+    /// The tables whose entries an expression must name.
+    pub(super) const NAMED: [Self; 5] = [
+        Self::Body,
+        Self::Cookies,
+        Self::ResponseHeaders,
+        Self::ResponseTrailers,
+        Self::ResponseBody,
+    ];
 
     pub(super) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|table| table.name() == name)
@@ -84,11 +98,11 @@ impl Table {
 pub(super) struct Variables<'a> {
     /// `None` once the request has ended.
     context: Option<&'a PolicyContext<'a>>,
-    /// The variables of a response, and those that were saved from its request.
+    /// The variables of a response, and those that were saved or read from its request.
     saved: &'a [&'a Values],
     bound: &'a BoundExpr,
     meter: Opaque<Meter>,
-    tables: [OnceLock<SizedValue<'a>>; Table::COUNT - Table::OF_RESPONSE.len()],
+    tables: [OnceLock<SizedValue<'a>>; Table::COUNT - Table::NAMED.len()],
     roles: OnceLock<SizedValue<'a>>,
     scopes: OnceLock<SizedValue<'a>>,
 }

@@ -80,7 +80,7 @@ impl Request {
         self
     }
 
-    /// Sets a value that only this service knows: `body:/POINTER` for a limit's `by`, or
+    /// Sets a value that only this service knows: `body`, `body:/POINTER` for a limit's `by`, or
     /// `context:NAME` for expressions.
     pub fn value(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.message.values.insert(name.into(), value.into());

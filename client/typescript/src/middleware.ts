@@ -13,7 +13,7 @@ export type RouteOptions<Args extends unknown[]> = Optional<{
   route: string;
   /** Returns the client's address. Default: the one that Express or the socket has. */
   ip: (...args: Args) => string | null | undefined;
-  /** Returns values that only you know, named `context:NAME` or `body:/POINTER`. */
+  /** Returns values that only you know, named `context:NAME`, `body` or `body:/POINTER`. */
   values: (...args: Args) => Record<string, string> | Promise<Record<string, string>>;
   /** Whether to return `identity.claims`. */
   claims: boolean;

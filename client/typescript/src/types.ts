@@ -39,7 +39,7 @@ export type AuthorizeRequest = Optional<{
   ip: string;
   /** The client's certificate as PEM, which you have verified. */
   certificate: string;
-  /** Values that only you know, named `context:NAME` or `body:/POINTER`. */
+  /** Values that only you know, named `context:NAME`, `body` or `body:/POINTER`. */
   values: Record<string, string>;
   /** Whether to return `identity.claims`. */
   claims: boolean;

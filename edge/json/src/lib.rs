@@ -16,6 +16,7 @@
 //! ```
 
 mod edits;
+mod find;
 mod join;
 mod merge;
 mod name;
@@ -29,6 +30,7 @@ mod tests;
 use std::fmt;
 
 pub use self::edits::Edits;
+pub use self::find::Found;
 pub use self::join::Join;
 pub use self::name::quote;
 use self::node::{Node, NodeBudget};
@@ -172,20 +174,6 @@ impl<'a> Json<'a> {
         })?;
         let is_empty = found == 0 && self.root.crosses_empty_list(at.tokens(), budget)?;
         Ok(texts.filter(|_| found > 0 || is_empty))
-    }
-
-    /// Every value that some parser finds at a pointer: members may repeat, or differ in letter
-    /// case. `null` is the empty text. `None` if one of them is an object or a list, or if the
-    /// document is too complex.
-    pub fn scalars(&mut self, at: &Pointer) -> Option<Vec<String>> {
-        let (mut at, mut found) = (at.clone(), Vec::new());
-        at.ignore_case();
-        let mut add = |node: &mut Node<'_>, _: &mut NodeBudget| {
-            found.push(node.scalar().map(Into::into).or_else(|| node.is_null().then(String::new)));
-            Ok(())
-        };
-        self.root.for_each(at.tokens(), &mut self.budget, &mut add).ok()?;
-        found.into_iter().collect()
     }
 }
 

@@ -41,6 +41,10 @@ impl NodeBudget {
         Self(BUDGET_MIN + text.len() / BYTES_PER_NODE)
     }
 
+    pub(super) const fn left(self) -> usize {
+        self.0
+    }
+
     pub(super) const fn add(&mut self, other: Self) {
         self.0 = self.0.saturating_add(other.0);
     }

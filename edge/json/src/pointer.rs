@@ -65,6 +65,14 @@ impl Pointer {
         if tokens.len() > TOKENS_MAX { Err(PointerError::TooLong) } else { Ok(Self(tokens)) }
     }
 
+    /// The member that stands for a form's field: `/user/email` for `user[email]`.
+    ///
+    /// # Errors
+    /// [`PointerError`].
+    pub fn from_field(name: &str) -> Result<Self, PointerError> {
+        Self::from_names(name.split(['[', ']']).filter(|key| !key.is_empty()).map(str::to_owned))
+    }
+
     /// Whether the pointer selects the whole value.
     pub fn is_root(&self) -> bool {
         self.0.is_empty()

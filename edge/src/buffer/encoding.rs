@@ -24,24 +24,45 @@ impl Encoding {
     /// # Errors
     /// If the encoding is unsupported, or there are several.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Self, BufferError> {
-        let mut found = Self::Identity;
-        for value in headers.get_all(CONTENT_ENCODING) {
-            let names =
-                value.to_str().map_err(|_| BufferError::Encoding)?.split(',').map(str::trim);
-            for name in names.filter(|name| !name.is_empty()) {
-                let next = match &*name.to_ascii_lowercase() {
-                    "identity" => continue,
-                    "gzip" | "x-gzip" => Self::Gzip,
-                    "deflate" => Self::Deflate,
-                    _ => return Err(BufferError::Encoding),
-                };
-                if found != Self::Identity {
-                    return Err(BufferError::Encoding);
-                }
-                found = next;
-            }
+        let mut lines = headers.get_all(CONTENT_ENCODING).iter();
+        lines.try_fold(Self::Identity, |found, line| {
+            found.and(line.to_str().map_err(|_| BufferError::Encoding)?)
+        })
+    }
+
+    /// The same for the header's joined lines.
+    pub(crate) fn parse(names: &str) -> Result<Self, BufferError> {
+        Self::Identity.and(names)
+    }
+
+    /// This encoding, followed by those that a line names.
+    fn and(mut self, line: &str) -> Result<Self, BufferError> {
+        for name in line.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+            self = match (self, &*name.to_ascii_lowercase()) {
+                (_, "identity") => continue,
+                (Self::Identity, "gzip" | "x-gzip") => Self::Gzip,
+                (Self::Identity, "deflate") => Self::Deflate,
+                _ => return Err(BufferError::Encoding),
+            };
         }
-        Ok(found)
+        Ok(self)
+    }
+
+    /// Decompresses bytes, never beyond the size bound.
+    pub(crate) fn decode(self, mut compressed: &[u8], max: u64) -> Result<Vec<u8>, BufferError> {
+        let max = max.min(super::BODY_BYTES_MAX);
+        let mut bytes = Vec::new();
+        let read = match self {
+            Self::Identity => inflate(&mut compressed, max, &mut bytes),
+            Self::Gzip => inflate(GzDecoder::new(&mut compressed), max, &mut bytes),
+            Self::Deflate => inflate(ZlibDecoder::new(&mut compressed), max, &mut bytes),
+        };
+        read.map_err(|_| BufferError::Encoding)?;
+        if bytes.len() as u64 > max {
+            return Err(BufferError::TooLong);
+        }
+        // Concatenated streams would be slow to decode, and nobody sends them.
+        if compressed.is_empty() { Ok(bytes) } else { Err(BufferError::Encoding) }
     }
 }
 
@@ -51,24 +72,11 @@ pub(crate) fn decompress(
     encoding: Encoding,
     max: u64,
 ) -> Result<BufferedBody, BufferError> {
-    let max = max.min(super::BODY_BYTES_MAX);
-    let mut bytes = Vec::new();
-    let mut compressed = &*buffered.bytes;
-    let read = match encoding {
-        Encoding::Identity => return Ok(buffered),
-        // Some servers declare an encoding for an empty body.
-        _ if compressed.is_empty() => return Ok(buffered),
-        Encoding::Gzip => inflate(GzDecoder::new(&mut compressed), max, &mut bytes),
-        Encoding::Deflate => inflate(ZlibDecoder::new(&mut compressed), max, &mut bytes),
-    };
-    read.map_err(|_| BufferError::Encoding)?;
-    if bytes.len() as u64 > max {
-        return Err(BufferError::TooLong);
+    // Some servers declare an encoding for an empty body.
+    if encoding == Encoding::Identity || buffered.bytes.is_empty() {
+        return Ok(buffered);
     }
-    // Concatenated streams would be slow to decode, and nobody sends them.
-    if !compressed.is_empty() {
-        return Err(BufferError::Encoding);
-    }
+    let bytes = encoding.decode(&buffered.bytes, max)?;
     buffered.replace(bytes)
 }
 

@@ -21,7 +21,7 @@ pub(crate) use self::encoding::{Encoding, decompress, gzip};
 const HELD_MAX: usize = 128 << 20;
 
 /// The longest body that can be buffered, whatever its route allows.
-const BODY_BYTES_MAX: u64 = HELD_MAX as u64;
+pub(crate) const BODY_BYTES_MAX: u64 = HELD_MAX as u64;
 
 /// Timeout for reading a body after its head.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);

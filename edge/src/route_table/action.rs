@@ -25,7 +25,7 @@ pub enum Action {
 
 impl Action {
     /// The maximum request body size, if the body is forwarded.
-    pub(crate) fn body_bytes_max(&self) -> Option<u64> {
+    pub fn body_bytes_max(&self) -> Option<u64> {
         match self {
             Self::Forward(forward) => Some(forward.body_bytes_max),
             Self::Compose(compose) => Some(compose.body_bytes_max),

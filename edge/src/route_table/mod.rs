@@ -12,10 +12,10 @@ use tollgate_core::path::PathOptions;
 use tollgate_core::response::ResponseSelection;
 use tollgate_core::route::Routes;
 use tollgate_core::time::Monotonic;
-use tollgate_json::Pointer;
 
 pub use self::action::Action;
 pub use self::composition::{Composition, Leg, Placement};
+use crate::body_reader::BodyReader;
 use crate::grpc::has_status_trailer;
 use crate::traffic_split::{EdgeRollout, Sender, VersionChoice};
 use crate::upstream::RouteBreaker;
@@ -128,8 +128,8 @@ pub struct Route {
 /// The edge's part in a route's limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Admission {
-    /// The members of the JSON body that limits count by, each with the decider's name for it.
-    pub body_members: Vec<(Arc<str>, Pointer)>,
+    /// Present if rules read the body.
+    pub body: Option<Arc<BodyReader>>,
     /// Whether a limit can queue requests.
     pub queues: bool,
     /// Whether the access log shows how the limits applied.
@@ -140,10 +140,6 @@ pub struct Admission {
     pub refunds: bool,
     /// The parts of the response that costs read, if any cost reads it.
     pub response: Option<Arc<ResponseSelection>>,
-    /// The decider's name for the body's size and output cap, if an estimate needs them.
-    pub size_key: Option<Arc<str>>,
-    /// The decider's name for the methods that a form names, if they can change the decision.
-    pub form_key: Option<Arc<str>>,
 }
 
 impl Route {

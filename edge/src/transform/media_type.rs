@@ -50,11 +50,16 @@ pub(crate) fn json_request_type(headers: &HeaderMap) -> Option<HeaderValue> {
     let Some(sent) = headers.get(CONTENT_TYPE) else {
         return Some(HeaderValue::from_static("application/json"));
     };
-    let text = sent.to_str().ok()?;
-    let (lower, essence) = (text.to_ascii_lowercase(), essence(sent));
+    canonical_json_type(sent.to_str().ok()?)
+}
+
+/// The same for the type that a client has sent.
+pub(crate) fn canonical_json_type(text: &str) -> Option<HeaderValue> {
+    let lower = text.is_ascii().then(|| text.to_ascii_lowercase())?;
+    let essence = lower.split(';').next()?.trim();
     let is_token = |part: &str| http::HeaderName::try_from(part).is_ok();
     let is_single = essence.split_once('/').is_some_and(|(a, b)| is_token(a) && is_token(b));
-    if !is_single || !is_json_essence(&essence) || FORM_WORDS.iter().any(|it| lower.contains(it)) {
+    if !is_single || !is_json_essence(essence) || FORM_WORDS.iter().any(|it| lower.contains(it)) {
         return None;
     }
     // Parsers disagree on quoting and on `charset*`, so no other mention of the word may remain.

@@ -18,7 +18,9 @@ use tollgate_json::{EditError, Edits, Json, JsonError, quote, trim};
 
 pub use self::error_format::ErrorFormat;
 pub(crate) use self::error_format::error_vars;
-pub(crate) use self::media_type::{accept_json, essence, is_json, json_request_type};
+pub(crate) use self::media_type::{
+    accept_json, canonical_json_type, essence, is_json, json_request_type,
+};
 pub use self::query::QueryEdits;
 pub use self::status_map::StatusMap;
 pub(crate) use self::status_map::has_body;

@@ -14,7 +14,8 @@ const ATTEMPT_BYTES: usize = 160;
 pub struct EncodedCheck(Vec<u8>);
 
 impl EncodedCheck {
-    /// Encodes the headers as `header_map`, which keeps repeated lines and their bytes.
+    /// Encodes the headers as `header_map`, which keeps repeated lines and their bytes. An edge
+    /// sends no body.
     pub fn new(view: &CheckRequestView<'_>) -> Self {
         let mut buffer = Vec::with_capacity(ATTRIBUTES_BYTES);
         let mut attributes = Encoder::new(&mut buffer);
@@ -88,6 +89,7 @@ mod tests {
             principal: "principal",
             certificate: "certificate",
             context: vec![("a", ""), ("b", "2")],
+            ..CheckRequestView::default()
         };
         for mut view in [CheckRequestView::default(), full] {
             let bytes = EncodedCheck::new(&view).to_message([("c", "3")].into_iter());

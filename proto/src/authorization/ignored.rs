@@ -33,8 +33,7 @@ pub(super) const ATTRIBUTES: Schema = &[
 
 pub(super) const REQUEST: Schema = &[(1, Message(&[(1, Varint), (2, Varint)]))];
 
-pub(super) const HTTP_REQUEST: Schema =
-    &[(1, String), (7, String), (8, String), (9, Varint), (10, String), (11, String), (12, Bytes)];
+pub(super) const HTTP_REQUEST: Schema = &[(1, String), (7, String), (8, String), (10, String)];
 
 pub(super) const PEER: Schema =
     &[(1, Message(ADDRESS)), (2, String), (3, Message(TWO_STRINGS)), (4, String), (5, String)];

@@ -24,5 +24,5 @@ pub use envoy_types::pb::google::protobuf::{BoolValue, Struct, Value};
 pub use envoy_types::pb::google::rpc::Status;
 
 pub use self::encoded_check::EncodedCheck;
-pub use self::request::{CheckRequestView, REASONS};
+pub use self::request::{BodyView, CheckRequestView, REASONS};
 pub use self::response::{CheckResponseView, HttpResponseView, TextPair};

@@ -45,6 +45,19 @@ pub struct CheckRequestView<'a> {
     pub certificate: &'a str,
     /// The context extensions, unordered.
     pub context: Vec<(&'a str, &'a str)>,
+    /// The body, if Envoy has `with_request_body`.
+    pub body: BodyView<'a>,
+}
+
+/// As much of a request's body as Envoy has sent, in one of two forms.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BodyView<'a> {
+    /// `body`, in which Envoy replaces bytes that are not UTF-8.
+    pub text: &'a str,
+    /// `raw_body`.
+    pub raw: &'a [u8],
+    /// The bytes that Envoy has received; -1 if unknown.
+    pub size: i64,
 }
 
 impl<'a> CheckRequestView<'a> {
@@ -72,6 +85,7 @@ impl<'a> CheckRequestView<'a> {
             principal: source.map_or("", |source| &source.principal),
             certificate: source.map_or("", |source| &source.certificate),
             context: context.map(|(key, value)| (&**key, &**value)).collect(),
+            body: BodyView { text: &http.body, raw: &http.raw_body, size: http.size },
         })
     }
 
@@ -130,6 +144,9 @@ impl<'a> CheckRequestView<'a> {
                 4 => self.path = field.string()?,
                 5 => self.host = field.string()?,
                 6 => self.scheme = field.string()?,
+                9 => self.body.size = field.varint()?.cast_signed(),
+                11 => self.body.text = field.string()?,
+                12 => self.body.raw = field.bytes()?,
                 13 => set_once(&mut header_map, field.bytes()?)?,
                 _ => check_field(ignored::HTTP_REQUEST, number, field)?,
             }

@@ -1431,6 +1431,7 @@ pub struct AuthorizeRequest {
     pub ip: ::prost::alloc::string::String,
     /// Values that only the caller knows. `body:/POINTER` is a member of the body for a limit's `by`,
     /// and is empty if the body lacks it. Expressions read `context:NAME` as `context\['NAME'\]`.
+    /// `body` is the whole body, for all rules that read it.
     #[prost(btree_map = "string, string", tag = "8")]
     pub values: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

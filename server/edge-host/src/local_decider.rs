@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
     AuthRequest, AuthVerdict, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY,
-    ROUTE_KEY, body_context_value,
+    ROUTE_KEY,
 };
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers as limit_headers;
@@ -116,7 +116,7 @@ pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, St
     ];
     let abilities =
         abilities.into_iter().filter(|(_, has)| *has).map(|(key, _)| (key, String::new()));
-    let body = state.body.iter().map(|it| (&*it.key, body_context_value(it.values.as_deref())));
+    let body = state.body.entries().map(|(key, value)| (key, value.to_owned()));
     abilities.chain(body).collect()
 }
 

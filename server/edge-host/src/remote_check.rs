@@ -182,6 +182,7 @@ pub(super) fn check_request(
         // Nodes accept the fingerprint in place of the certificate, which is many times as long.
         certificate: request.certificate.unwrap_or_default(),
         context,
+        ..CheckRequestView::default()
     })
 }
 

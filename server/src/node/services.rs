@@ -10,7 +10,7 @@ use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::cores::BoxServe;
 use tollgate_runtime::drain::DrainSignal;
-use tollgate_service::authorize::{AuthzService, HttpAuthz};
+use tollgate_service::authorize::{AuthzService, HttpAuthz, Queue};
 use tollgate_service::authorize_api::AuthorizeApi;
 use tollgate_service::decide::Decider;
 use tollgate_service::decision_api::{self, DecisionApi, LeaseService};
@@ -80,7 +80,8 @@ pub(super) fn decide(
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
     let (rate_limit, health) = (RateLimit::beside(&decision_api, Api::Rls), health.service());
-    let authorization = AuthzService::new(Arc::clone(decider), Api::ExtAuthz);
+    let queue = Queue::new(draining.clone(), config.node.drain_timeout);
+    let authorization = AuthzService::new(Arc::clone(decider), Api::ExtAuthz).with_queue(queue);
     let authorization = ExtAuthz::new(authorization.with_registry(Arc::clone(&registry)));
     let leases =
         LeaseService::new(decision_api.clone(), config.listeners.lease_from.clone().into());

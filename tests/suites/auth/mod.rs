@@ -4,6 +4,7 @@ mod api_key_guessing;
 pub(crate) mod api_keys;
 mod attacks;
 mod blocks;
+mod bodies;
 mod browser_login;
 mod certificates;
 mod claims;

@@ -33,6 +33,8 @@ struct Fixture {
     base: String,
     /// Where clients send requests.
     front: SocketAddr,
+    /// Whether requests of the proxy there wait in the node.
+    queues: bool,
 }
 
 /// A request of a client.
@@ -62,7 +64,7 @@ providers:
         let node = node.start().await?;
         let base = fs::read_to_string(node.config_file())?.replace(FIRST_ROUTES, "");
         let front = node.edge_addr()?;
-        Ok(Self { node, upstream, issuer, base, front })
+        Ok(Self { node, upstream, issuer, base, front, queues: false })
     }
 
     fn is_edge(&self) -> bool {
@@ -228,7 +230,7 @@ providers:
 
     async fn queue(&self) -> anyhow::Result<()> {
         let heading = "Queue requests to a partner";
-        if self.is_edge() {
+        if self.is_edge() || self.queues {
             self.load(heading, &[]).await?;
             return self.pass(CALL, 4).await;
         }
@@ -266,7 +268,7 @@ async fn recipes_work_behind_envoy() -> anyhow::Result<()> {
         let (node, upstream) = (&fixture.node, fixture.upstream.address());
         let text = proxy_configs::envoy(node.decide_addr(), node.http_addr(), upstream, is_http)?;
         let envoy = Envoy::start_text(&binary, &text, &[]).await?;
-        let fixture = Fixture { front: envoy.address(), ..fixture };
+        let fixture = Fixture { front: envoy.address(), queues: !is_http, ..fixture };
         fixture.try_all().await.with_context(|| format!("over HTTP: {is_http}"))?;
     }
     Ok(())

@@ -313,7 +313,9 @@ impl Nodes {
 async fn start_envoy(node: SocketAddr, upstream: SocketAddr) -> anyhow::Result<Envoy> {
     let binary = binary_or_skip("matrix")?.context("no Envoy")?;
     let bootstrap = Bootstrap::new(node, upstream, "none").with_timeout(TIMEOUT);
-    let mut bootstrap = bootstrap.ext_authz(ExtAuthz::default()).json();
+    let with_request_body = Some(json!({"max_request_bytes": 128 << 10, "pack_as_bytes": true}));
+    let filter = ExtAuthz { with_request_body, ..ExtAuthz::default() };
+    let mut bootstrap = bootstrap.ext_authz(filter).json();
     let filter =
         "type.googleapis.com/envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol";
     bootstrap["static_resources"]["listeners"][0]["listener_filters"] =

@@ -58,7 +58,8 @@ impl<'a> PreparedRequest<'a> {
         }
         merge(&mut values, &json!(request.values));
         let method = request.method.as_deref().unwrap_or("GET");
-        let body = request.body.as_ref().map(Value::to_string).unwrap_or_default();
+        let text = |body: &Value| body.as_str().map_or_else(|| body.to_string(), str::to_owned);
+        let body = request.body.as_ref().map(text).unwrap_or_default();
         Ok(Self { target: &request.target, method, host, from, headers, body, values })
     }
 
@@ -85,19 +86,16 @@ impl<'a> PreparedRequest<'a> {
         Ok(explained)
     }
 
-    /// Calls `Authorize`, with the members of the body as its values.
+    /// Calls `Authorize`, with the body among its values.
     pub(super) async fn authorize(
         &self,
         deployment: &Deployment,
         turn: usize,
     ) -> anyhow::Result<ServiceCall> {
         let Self { target, method, host, from, .. } = self;
-        let body: Map<_, _> = serde_json::from_str(&self.body).unwrap_or_default();
-        let values: Value =
-            body.into_iter().map(|(name, it)| (format!("body:/{name}"), it)).collect();
         let request = json!({
             "method": method, "scheme": "http", "host": host, "path": target, "ip": from,
-            "headers": Value::from_iter(self.headers.clone()), "values": values,
+            "headers": Value::from_iter(self.headers.clone()), "values": {"body": self.body},
         });
         let members = [turn, turn + 1].map(|turn| deployment.api_addresses(turn).http);
         ServiceCall::authorize(members, request, turn).await

@@ -71,7 +71,7 @@ class RequestParts(TypedDict, total=False):
     certificate: str | None
     """The client's certificate as PEM, which you have verified."""
     values: Mapping[str, str | int] | None
-    """Values that only you know, as `body:/POINTER` or `context:NAME`."""
+    """Values that only you know, as `body`, `body:/POINTER` or `context:NAME`."""
     include_claims: bool
 
 

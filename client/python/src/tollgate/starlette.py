@@ -82,7 +82,7 @@ class Protect:
 
     Args:
         route: The route's ID. Without it, the method, host and path select the route.
-        values: Returns a request's `body:/POINTER` and `context:NAME` values. It can be async.
+        values: Returns the values `body`, `body:/POINTER` and `context:NAME`. It can be async.
         ip: Returns a request's client address. Default: `request.client.host`.
         include_claims: Whether the identity has the token's claims.
     """

@@ -10,14 +10,12 @@ use tollgate_admin_api::view::{
     MetCounter, ProviderSays,
 };
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, AuthnResult, CertificateNames, CredentialError, FORM_METHODS_KEY,
-    Fingerprint, Headers, Identity, LimitAttribute, ROUTE_KEY, Uncounted, body_context_value,
+    AuthRequest, AuthVerdict, AuthnResult, CertificateNames, CredentialError, Fingerprint, Headers,
+    Identity, LimitAttribute, ROUTE_KEY, Uncounted,
 };
 use tollgate_core::limit::NAMED_DOMAIN;
-use tollgate_core::method_override::Form;
-use tollgate_core::route::HeaderLookup as _;
 use tollgate_core::time::Wall;
-use tollgate_edge::{BodyValues, Route};
+use tollgate_edge::{RequestBody, Route};
 use tollgate_service::authorize::{
     LimitPreview, LimitReport, MAY_WAIT_KEY, PreviewedCounter, preview_limits,
 };
@@ -73,9 +71,11 @@ async fn explain_decision(
     mut assumed: Option<Arc<Identity>>,
     body: Option<&str>,
 ) -> ApiResult<ExplainedRequest> {
-    let form = form_methods(active, request, body);
+    let body = RequestBody::Whole(body.unwrap_or_default().as_bytes());
+    let reader = active.authorization.body_reader(request);
+    let reading = reader.map(|it| it.read(request.method, &request.headers, body));
     let mut auth = request.clone();
-    auth.context.extend(form.as_deref().map(|methods| (FORM_METHODS_KEY, methods)));
+    auth.context.extend(reading.iter().flat_map(|it| it.entries()));
     let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().time_range());
     let mut verdict = match &assumed {
         Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
@@ -97,7 +97,7 @@ async fn explain_decision(
     };
     let mut routes = active.authorization.table.routes.iter().map(|(_, route)| route);
     let route = routes.find(|route| Some(&route.id) == verdict.route);
-    let limits = preview_at_edge(decider, active, &auth, &mut verdict, route, body).await?;
+    let limits = preview_at_edge(decider, active, &auth, &mut verdict, route).await?;
     let edge = route.and_then(|route| route.action.describe());
     let changes = route.map(Route::changes).unwrap_or_default();
     let table = &active.authorization.table;
@@ -124,19 +124,6 @@ async fn explain_decision(
     let keys: Vec<_> = limits.counters.iter().map(|counter| counter.key).collect();
     let ledger = decider.ledger().read_keys(Groups::ALL, keys).await.map_err(DecideError::from)?;
     Ok(apply_limits(decider, &ledger, explained, limits))
-}
-
-/// The methods that the edge would find in the request's form, if it reads forms.
-fn form_methods(
-    active: &ActiveConfig,
-    request: &AuthRequest<'_>,
-    body: Option<&str>,
-) -> Option<String> {
-    let routes = active.authorization.table.routes.iter();
-    routes.filter_map(|(_, route)| route.admission.as_ref()).find(|it| it.form_key.is_some())?;
-    let content_type = request.headers.header_value("content-type").unwrap_or_default();
-    let methods = Form::from_content_type(&content_type)?.methods(body.unwrap_or("").as_bytes());
-    Some(body_context_value(Some(&methods)))
 }
 
 /// The principal that the edge would report for a certificate.
@@ -175,22 +162,16 @@ fn assumptions(
     notes
 }
 
-/// Previews the limits with what the edge would add to the request, if it serves the route.
+/// Previews the limits with what a proxy that queues and reports ends would add to the request.
 async fn preview_at_edge(
     decider: &Decider,
     active: &ActiveConfig,
     request: &AuthRequest<'_>,
     verdict: &mut AuthVerdict<'_>,
     route: Option<&Route>,
-    body: Option<&str>,
 ) -> ApiResult<LimitPreview> {
-    let served = route.filter(|route| route.action.describe().is_some());
-    let admission = served.and_then(|route| route.admission.as_deref());
-    let members = admission.map(|it| it.read(Some(body.unwrap_or_default().as_bytes())));
-    let entry = |member: BodyValues| (member.key, body_context_value(member.values.as_deref()));
-    let members: Vec<_> = members.into_iter().flatten().map(entry).collect();
+    let admission = route.and_then(|route| route.admission.as_deref());
     let mut request = request.clone();
-    request.context.extend(members.iter().map(|(key, value)| (&**key, &**value)));
     request.context.extend(admission.filter(|it| it.queues).map(|_| (MAY_WAIT_KEY, "")));
     request.context.push((tollgate_auth::REPORTS_END_KEY, ""));
     Ok(preview_limits(decider, active, &request, verdict).await?)

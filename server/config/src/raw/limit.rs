@@ -22,9 +22,9 @@ pub(crate) struct RawLimit {
     ///
     /// Routes supply `ip`, `user`, `client`, `key`, `tier`, `provider`, `route`, `host`, `method`,
     /// `path`, `header:NAME`, `query:NAME`, `cookie:NAME`, `path:NAME`, `claim:NAME`,
-    /// `body:/POINTER` and `cel:EXPRESSION`; see `docs/counting.md#keys`. Any other key needs the
-    /// route's `values`, or a caller of the decision API. Keys must be unique and cannot contain
-    /// `*`.
+    /// `body:/POINTER`, `form:NAME` and `cel:EXPRESSION`; see `docs/counting.md#keys`. Any other
+    /// key needs the route's `values`, or a caller of the decision API. Keys must be unique and
+    /// cannot contain `*`.
     #[serde(default)]
     pub(crate) by: Vec<String>,
     /// Former names, oldest first. The limit keeps its counters, balances, history and own quotas.
@@ -147,7 +147,7 @@ pub(crate) struct RawLimit {
     pub(crate) exempt: Vec<String>,
     /// Longest time for which a token bucket queues a request instead of denying it. Default: none.
     ///
-    /// Only the edge and callers of the decision API that set `max_wait` queue. It needs
+    /// The edge, ext_authz and callers of the decision API that set `max_wait` queue. It needs
     /// `mode: exact`, and in a cluster feature level 9. See `docs/limits.md#queue-requests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<Millis<1, MINUTE>>,

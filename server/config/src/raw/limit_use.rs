@@ -66,7 +66,7 @@ pub(crate) enum RawReserve {
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawEstimate {
     /// Holds the cost of one input token for each byte of the body, and of the request's largest
-    /// output cap times its number of choices. Only the edge reads the body. Required.
+    /// output cap times its number of choices. See `docs/bodies.md`. Required.
     pub(crate) from_request: bool,
     /// Output tokens that are assumed for a request without a cap. Default: 4096.
     #[serde(default)]

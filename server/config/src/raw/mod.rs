@@ -209,6 +209,17 @@ pub(super) struct RawConfig {
 }
 
 impl RawConfig {
+    /// Whether the edge listens.
+    pub(super) fn has_edge(&self) -> bool {
+        !matches!(&*self.listeners.edge.address, "" | "off")
+    }
+
+    /// Whether any proxy may use forward auth.
+    pub(super) fn has_forward_auth(&self) -> bool {
+        !self.listeners.http.forward_auth.proxies.is_empty()
+            || !self.agent.http.forward_auth.proxies.is_empty()
+    }
+
     /// Whether an agent or a standalone edge reads the file, so that no node may.
     pub(super) fn is_for_other_processes(&self) -> bool {
         let calls_nodes =

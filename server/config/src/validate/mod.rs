@@ -11,6 +11,7 @@ mod actions;
 mod agent;
 mod always_headers;
 mod authorization;
+mod body_readers;
 mod cluster;
 mod compose;
 mod compression;

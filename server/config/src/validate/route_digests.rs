@@ -57,7 +57,9 @@ fn unhashed_keys(route: &RawRoute) -> Value {
 
 /// The settings of a limit for which the edge supplies values or holds the request.
 fn limit_digest(limit: &RawLimit) -> u64 {
-    digest_of(&json!([limit.by, limit.concurrent.is_some(), limit.wait.is_some()]))
+    let digest = digest_of(&json!([limit.by, limit.concurrent.is_some(), limit.wait.is_some()]));
+    let reads_body = limit.when.split_whitespace().collect::<String>().contains(".body");
+    if reads_body { digest_of(&json!([digest, limit.when])) } else { digest }
 }
 
 /// The requirements that the name in `auth` leads to.

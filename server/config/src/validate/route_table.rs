@@ -1,23 +1,20 @@
 //! Builds the edge's routing table.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{
-    BODY_KEY, FORM_METHODS_KEY, HeaderSource, REQUEST_SIZE_KEY, ResponseCost, RouteLimit, Rule,
-    RuleTable,
-};
+use tollgate_auth::{HeaderSource, ResponseCost, RouteLimit, Rule, RuleTable};
 use tollgate_core::route::{Match, Routes};
 use tollgate_edge::{
-    Admission, Balance, ClientFrom, ExplicitTimeouts, Protocol, Route, RouteTable, Service,
-    TrustedProxies,
+    Admission, Balance, BodyReader, ClientFrom, ExplicitTimeouts, Protocol, Route, RouteTable,
+    Service, TrustedProxies,
 };
-use tollgate_json::Pointer;
 
 use super::actions::{RouteContext, edge_route, find_service};
 use super::always_headers::unrouted_headers;
+use super::body_readers::{body_keys, body_reader, covered_rules};
 use super::ineffective::drop_identity_edits;
 use super::loops::warn_of_redirects;
 use super::rollouts::rollouts;
@@ -52,6 +49,7 @@ pub(super) fn validate(
     // A request can also be billed by a route that it resembles.
     let mut all_limits = routes.iter().flat_map(|(_, rule)| &rule.limits);
     let refunds = all_limits.any(|limit| limit.is_billed() && limit.hold.is_none());
+    let covered = covered_rules(routes, rules);
     for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
         let (field, paths) = (section.index(index), by_id.get(&*route.id).copied());
         let mut paths = paths.unwrap_or_default().iter();
@@ -73,11 +71,10 @@ pub(super) fn validate(
             let mut sources = one.identity.iter().filter_map(|name| HeaderSource::parse(name).ok());
             one.needs_certificate =
                 rule.header_policy.needs_certificate() || sources.any(|it| it.needs_certificate());
-            one.admission = admission(&rule.limits, before_auth, refunds, &raw.listeners.edge);
-            let reads_forms = raw.authorization.form_methods && route.has_action();
-            if reads_forms && rules.is_open_to_forms(&route.id) {
-                one.admission.get_or_insert_default().form_key = Some(FORM_METHODS_KEY.into());
-            }
+            let keys = body_keys(&field, raw, route, rule, covered.get(&*rule.id), rules);
+            let body = body_reader(keys, &rule.limits, one.action.body_bytes_max());
+            one.admission =
+                admission(&rule.limits, body, before_auth, refunds, &raw.listeners.edge);
         }
         built.insert(Arc::clone(&one.id), one);
     }
@@ -110,23 +107,17 @@ pub(super) fn validate(
 /// The edge's part in a route's limits, if it has one.
 fn admission(
     limits: &[RouteLimit],
+    body: Option<Arc<BodyReader>>,
     before_auth: &[RouteLimit],
     refunds: bool,
     edge: &RawEdgeListener,
 ) -> Option<Box<Admission>> {
-    let keys: BTreeSet<_> = limits.iter().flat_map(RouteLimit::body_keys).collect();
-    let member =
-        |key: &Arc<str>| Some((Arc::clone(key), Pointer::parse(key.strip_prefix(BODY_KEY)?).ok()?));
     let costs = || limits.iter().filter_map(RouteLimit::response_cost);
     let admission = Admission {
         holds: limits.iter().any(|limit| limit.hold.is_some()),
         refunds,
         response: costs().next().map(|_| Arc::new(ResponseCost::selection(costs()))),
-        size_key: costs()
-            .any(|cost| cost.is_estimated_from_request)
-            .then(|| REQUEST_SIZE_KEY.into()),
-        form_key: None,
-        body_members: keys.into_iter().filter_map(member).collect(),
+        body,
         queues: limits.iter().any(|limit| !limit.wait.is_zero()),
         is_logged: !edge.access_log.is_empty()
             && !limits.iter().chain(before_auth).all(RouteLimit::is_plain),

@@ -94,7 +94,7 @@ impl Fixture {
         let authorization = crate::snapshot::Authorization::default();
         let result =
             AuthzResult { headers: Vec::new(), ..AuthzResult::of(verdict, &authorization) };
-        let reply = response(&request, &result, |view| view.to_message());
+        let reply = response(&request, &result, None, |view| view.to_message());
         assert_eq!(reply.status.unwrap().code == 0, status == 200);
         status
     }

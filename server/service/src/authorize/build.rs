@@ -38,8 +38,11 @@ pub fn authorization(
     sources.registry.set_token_providers(config.token_providers());
     let issuers = config.token_providers().into_iter().map(|(_, issuer)| issuer);
     let hash = |route: &Route| (Arc::clone(&route.id), Arc::clone(&route.hash));
+    let reader =
+        |route: &Route| Some((Arc::clone(&route.id), route.admission.as_ref()?.body.clone()?));
     Authorization {
         authorizer,
+        body_readers: table.routes.iter().filter_map(|(_, route)| reader(route)).collect(),
         hashes: table.routes.iter().map(|(_, route)| hash(route)).collect(),
         denial_formats: DenialFormats::new(&table),
         table,

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use http::HeaderValue;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
@@ -52,10 +53,12 @@ pub(crate) fn parse_request(message: CheckRequestView<'_>) -> Result<AuthRequest
     })
 }
 
-/// Has `encode` turn a verdict's response into a message, or into bytes.
+/// Has `encode` turn a verdict's response into a message, or into bytes. `content_type` is that
+/// under which the body was judged.
 pub(crate) fn response<R>(
     request: &AuthRequest<'_>,
     result: &AuthzResult<'_>,
+    content_type: Option<&HeaderValue>,
     encode: impl FnOnce(&CheckResponseView<'_>) -> R,
 ) -> R {
     let id = result.id.to_text();
@@ -93,6 +96,9 @@ pub(crate) fn response<R>(
     // Envoy sets only UTF-8 values.
     headers
         .extend(mutations.cookies.as_ref().map(|left| ("cookie", String::from_utf8_lossy(left))));
+    if let Some(content_type) = content_type {
+        headers.push(("content-type", String::from_utf8_lossy(content_type.as_bytes())));
+    }
     if result.ticket.is_some() {
         // Envoy finds no usage in a compressed body.
         let costs = allowed.limits().iter().filter_map(RouteLimit::response_cost);

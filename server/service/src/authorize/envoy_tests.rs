@@ -48,7 +48,7 @@ fn respond(request: &AuthRequest<'_>, verdict: AuthVerdict<'_>) -> CheckResponse
     let headers = vec![("RateLimit", "1".into())];
     let authorization = crate::snapshot::Authorization::default();
     let result = AuthzResult { headers, ..AuthzResult::of(verdict, &authorization) };
-    response(request, &result, |view| view.to_message())
+    response(request, &result, None, |view| view.to_message())
 }
 
 /// E1.

@@ -18,6 +18,7 @@ use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Authorized, CustomResponse, Denial, Headers};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::path::PathError;
+use tollgate_core::request_body::FORM_METHODS_KEY;
 use tollgate_edge::{FormattedDenial, parse_address};
 
 use super::AuthzResult;
@@ -77,7 +78,7 @@ impl ProxyKind {
         let mut context = Vec::new();
         if head.headers.contains_key(http::header::CONTENT_LENGTH) {
             // That is the length of the proxy's call, and says nothing about the client's form.
-            context.push((tollgate_auth::FORM_METHODS_KEY, "null"));
+            context.push((FORM_METHODS_KEY, "null"));
         }
         if self == Self::Envoy {
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());

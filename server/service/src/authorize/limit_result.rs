@@ -12,6 +12,7 @@ use tollgate_core::time::Wall;
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 use tollgate_proto::v1;
 
+use super::queue::Place;
 use crate::decide::{DecideError, Receipt, Tightest};
 use crate::holds::Ticket;
 
@@ -35,6 +36,8 @@ pub(super) struct LimitResult<'a> {
     pub(super) denied: Option<LimitDenial>,
     /// How long an allowed request must wait.
     pub(super) delay: Duration,
+    /// Present if it waits in this process.
+    pub(super) place: Option<Box<Place>>,
     /// Refunds the billed hits of an allowed request.
     pub(super) receipt: Option<Receipt>,
     /// The holds of an allowed request.

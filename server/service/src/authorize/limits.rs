@@ -14,17 +14,16 @@ use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::time::{Monotonic, Wall};
-use tollgate_core::time_range::TimeRange;
 use tollgate_nodes::tag_codec;
 use tollgate_runtime::boxed::out_of_line;
 
-use super::applied::LimitReport;
 use super::context_keys::{BILL_KEY, MAY_WAIT_KEY, REFUNDS_KEY};
 use super::counted::{self, Marks};
 use super::limit_result::{LimitDenial, LimitResult};
 use super::matched_limits::{AppliedLimit, MatchedLimits};
 use super::own_quotas;
 use super::preview::PreviewLog;
+use super::queue::{Place, Queue};
 use super::step::{Asker, Step};
 use crate::backlog::BillGuard;
 use crate::decide::{
@@ -46,6 +45,7 @@ pub(super) struct RequestLimits<'a> {
     /// If present, nothing is spent and the counters are recorded here.
     pub(super) preview: Option<&'a PreviewLog>,
     pub(super) asker: Asker<'a>,
+    pub(super) queue: Option<&'a Queue>,
 }
 
 /// One set of limits, and what a request does to it.
@@ -58,6 +58,19 @@ struct LimitUse<'l, 'r> {
 }
 
 impl<'a> RequestLimits<'a> {
+    /// The limits of a proxy's request under the newest configuration.
+    #[inline]
+    pub(super) fn new(
+        decider: &'a Decider,
+        active: &'a ActiveConfig,
+        request: &'a AuthRequest<'a>,
+        now: Wall,
+    ) -> Self {
+        let (previous, deadline, preview, queue) = Default::default();
+        let asker = Asker::Proxy(None);
+        Self { decider, active, previous, request, deadline, now, preview, asker, queue }
+    }
+
     /// Applies the blocks and limits that come before authentication.
     pub(super) async fn before_auth(&self, result: &mut LimitResult<'a>) {
         let authorization = &self.active.authorization;
@@ -114,6 +127,9 @@ impl<'a> RequestLimits<'a> {
         }
         if matches!(result.denied, Some(LimitDenial::Unavailable(_))) && allowed.fails_open() {
             *result = LimitResult { is_degraded: true, ..LimitResult::default() };
+        }
+        if let Some(place) = result.place.take() {
+            out_of_line(|| self.wait(place, result)).await;
         }
         if allowed.shows_quotas() && result.denied.is_none() && self.preview.is_none() {
             let identity = &self.with_stored_tier(identity);
@@ -179,11 +195,11 @@ impl<'a> RequestLimits<'a> {
         let entries = matched.entries();
         let descriptors = matched.descriptors(&entries, identity, is_peek);
         let applied = || matched.applied.iter().map(|applied| applied.limit);
-        let may_wait = step == Step::Route
-            && applied().any(|limit| !limit.wait.is_zero())
-            && self.request.context_value(MAY_WAIT_KEY).is_some();
+        let queues = step == Step::Route && applied().any(|limit| !limit.wait.is_zero());
+        let may_wait = queues && self.request.context_value(MAY_WAIT_KEY).is_some();
+        let place = if queues && !may_wait { self.enter_queue() } else { None };
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
-        let mut options = self.options(step, identity, may_wait);
+        let mut options = self.options(step, identity, may_wait, place.as_deref());
         let bill = self.open_bill(step, &matched, &mut options);
         let wants_receipt = options.wants_receipt;
         let Self { decider, active, .. } = *self;
@@ -204,11 +220,7 @@ impl<'a> RequestLimits<'a> {
                 out_of_line(|| log.preview(decider, active, &mut previewed, options)).await
             }
         };
-        if let Some(bill) = bill
-            && !checked.as_ref().is_err_and(|error| error.may_be_executed())
-        {
-            bill.close();
-        }
+        result.take_bill(bill, place, &checked);
         let mut checked = match checked {
             Ok(checked) => checked,
             Err(error) => return result.denied = Some(LimitDenial::Unavailable(error)),
@@ -312,13 +324,23 @@ impl<'a> RequestLimits<'a> {
     }
 
     #[inline]
-    fn options(&self, step: Step, identity: &Identity, may_wait: bool) -> CallOptions {
+    fn options(
+        &self,
+        step: Step,
+        identity: &Identity,
+        may_wait: bool,
+        place: Option<&Place>,
+    ) -> CallOptions {
         let wants_receipt =
             step == Step::Route && self.request.context_value(REFUNDS_KEY).is_some();
         CallOptions {
             deadline: self.deadline,
             is_route: true,
-            wait_max: if may_wait { Duration::MAX } else { Duration::ZERO },
+            wait_max: if may_wait {
+                Duration::MAX
+            } else {
+                place.map_or(Duration::ZERO, |it| it.wait_max)
+            },
             wants_receipt,
             decision: self.asker.tag(step, self.request),
             tier: identity.tier.as_deref().filter(|_| self.active.has_long_term).map(Arc::from),
@@ -335,30 +357,6 @@ impl<'a> RequestLimits<'a> {
             None => self.decider.seal(receipt).map(Receipt::Sealed),
         }
     }
-}
-
-/// Denies a verdict whose user or client is blocked, whatever its policies say, or whose limits
-/// depend on which clock is right.
-#[inline]
-pub(super) fn overrule(
-    authorization: &Authorization,
-    request: &AuthRequest<'_>,
-    verdict: &mut AuthVerdict<'_>,
-    TimeRange { earliest, latest }: TimeRange,
-) {
-    let limits_at = |now| LimitReport::summary(authorization, request, verdict, now);
-    let block = authorization.blocks.for_identity(verdict.identity.as_deref(), earliest);
-    let reason = if block.is_some() {
-        reasons::BLOCKED
-    } else if earliest != latest
-        && verdict.outcome.is_ok()
-        && limits_at(earliest) != limits_at(latest)
-    {
-        reasons::CLOCKS_DISAGREE
-    } else {
-        return;
-    };
-    verdict.deny(Denial::new(reason));
 }
 
 #[cfg(test)]

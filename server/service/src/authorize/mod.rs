@@ -13,6 +13,7 @@ pub(crate) mod counted;
 mod decision_id;
 mod decision_log;
 mod envoy;
+mod envoy_body;
 mod error_format;
 mod file_revocations;
 mod forward_auth;
@@ -20,27 +21,30 @@ mod limit_result;
 mod limits;
 mod matched_limits;
 mod observe;
+mod overrule;
 mod own_quotas;
 mod passthrough;
 #[cfg(test)]
 mod path_tests;
 mod preview;
+mod queue;
 mod recheck;
+mod result;
 mod route_version;
 mod shared_state;
 mod step;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod testing;
+mod waiting;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind};
-use tollgate_core::time::{Monotonic, Wall};
+use tollgate_core::time::Monotonic;
 use tollgate_proto::limit_headers::Retry;
-use tollgate_proto::v1::LimitStatus;
 use tollgate_registry::Registry;
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_telemetry::activity::Api;
@@ -62,82 +66,24 @@ pub(crate) use self::envoy::{
 };
 pub(crate) use self::forward_auth::ProxyKind;
 use self::limit_result::{Headers, LimitResult};
-use self::limits::{RequestLimits, overrule};
+use self::limits::RequestLimits;
+use self::overrule::overrule;
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
+pub use self::queue::Queue;
 pub use self::recheck::{Admitted, WITHDRAWALS};
+pub use self::result::AuthzResult;
 use self::route_version::RouteVersion;
 pub use self::shared_state::SharedAuthState;
 use self::step::Asker;
 use crate::call_info::CallInfo;
 use crate::call_session::CallIds;
-use crate::decide::{Decider, Receipt, Tightest};
-use crate::holds::Ticket;
+use crate::decide::Decider;
 pub use crate::key_throttle::KeyThrottle;
 use crate::key_throttle::{Delay, DelayPolicy};
 use crate::snapshot::ActiveConfig;
 pub use crate::snapshot::Authorization;
-
-/// A verdict, with its response headers and decision id.
-pub struct AuthzResult<'a> {
-    /// Whether the request is allowed or denied.
-    pub verdict: AuthVerdict<'a>,
-    /// Rate limit headers.
-    pub headers: Headers,
-    /// The counter that denied the request, or that has the least left.
-    pub tightest: Option<Tightest>,
-    /// How long an allowed request must wait, if its edge can queue it.
-    pub delay: Duration,
-    /// Refunds the billed hits of such a request, if its edge does not forward it.
-    pub receipt: Option<Receipt>,
-    /// The holds of an allowed request, which its proxy must end.
-    pub ticket: Option<Box<Ticket>>,
-    /// The caller's quotas as JSON, if the route shows them.
-    pub quotas: Option<Box<str>>,
-    /// The state of each limit, only for `Authorize`.
-    pub(crate) statuses: Vec<LimitStatus>,
-    /// The [marks](counted) of the limits that counted the request.
-    pub(crate) counted: String,
-    pub(crate) id: DecisionId,
-    /// The limit that is exceeded, even if only in shadow mode, by its name in statistics.
-    over: Option<&'a Arc<str>>,
-    authorization: &'a Authorization,
-    now: Wall,
-}
-
-#[cfg(test)]
-impl<'a> AuthzResult<'a> {
-    /// The result of a request without limits.
-    fn of(verdict: AuthVerdict<'a>, authorization: &'a Authorization) -> Self {
-        let (headers, delay, now) = Default::default();
-        Self {
-            verdict,
-            headers,
-            tightest: None,
-            over: None,
-            ticket: None,
-            receipt: None,
-            quotas: None,
-            statuses: Vec::new(),
-            counted: String::new(),
-            delay,
-            id: DecisionId(1),
-            authorization,
-            now,
-        }
-    }
-}
-
-impl AuthzResult<'_> {
-    /// The values, conditions and costs of the request's limits, unless all are plain.
-    pub fn applied_limits(&self, request: &AuthRequest<'_>) -> Option<String> {
-        let summary = LimitReport::summary(self.authorization, request, &self.verdict, self.now)?;
-        // That name is `tollgate.limit_NAME.KEYS`.
-        let over = self.over.and_then(|name| name.split_once('_')?.1.split('.').next());
-        Some(over.into_iter().fold(summary, |text, name| format!("{text}; over={name}")))
-    }
-}
 
 /// Authorizes requests against the active configuration.
 #[derive(Clone)]
@@ -151,6 +97,8 @@ pub struct AuthzService {
     delay_policy: DelayPolicy,
     /// In an agent, its cache of records is filled as requests need them.
     registry: Option<Arc<Registry>>,
+    /// Present if queued requests wait here, and not in their proxy.
+    queue: Option<Queue>,
 }
 
 impl AuthzService {
@@ -165,12 +113,18 @@ impl AuthzService {
             passthrough: Passthrough::Nothing,
             delay_policy: DelayPolicy::WithinDeadline,
             registry: None,
+            queue: None,
         }
     }
 
     /// For an agent, which fetches records into this registry.
     pub fn with_registry(self, registry: Arc<Registry>) -> Self {
         Self { registry: Some(registry), ..self }
+    }
+
+    /// For proxies that cannot delay a request: its verdict then waits until it is due.
+    pub fn with_queue(self, queue: Queue) -> Self {
+        Self { queue: Some(queue), ..self }
     }
 
     /// For callers that wait or fail closed while there is no response.
@@ -259,10 +213,9 @@ impl AuthzService {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
         let time = self.decider.ledger().time_range();
         let (now, previous) = (time.earliest, version.previous());
-        let (decider, preview, asker) =
-            (&*self.decider, None, Asker::new(self.api, call.bill.as_ref(), ids));
-        let limits =
-            RequestLimits { decider, active, previous, request, deadline, now, preview, asker };
+        let (asker, queue) = (Asker::new(self.api, call.bill.as_ref(), ids), self.queue.as_ref());
+        let plain = RequestLimits::new(&self.decider, active, request, now);
+        let limits = RequestLimits { previous, deadline, asker, queue, ..plain };
         let (mut verdict, counted);
         let authorization = &*active.authorization;
         let (mut headers, tightest, denied, queued, receipt, ticket, quotas, statuses) = {

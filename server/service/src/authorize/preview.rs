@@ -15,8 +15,8 @@ use tollgate_registry::Block;
 
 use super::applied::LimitReport;
 use super::limit_result::{LimitDenial, LimitResult};
-use super::limits::{RequestLimits, overrule};
-use super::step::Asker;
+use super::limits::RequestLimits;
+use super::overrule::overrule;
 use crate::decide::{CallOptions, CheckResult, DecideError, Decider, PreviewResult};
 use crate::snapshot::ActiveConfig;
 
@@ -65,22 +65,13 @@ pub async fn preview_limits(
     verdict: &mut AuthVerdict<'_>,
 ) -> Result<LimitPreview, DecideError> {
     let log = PreviewLog::default();
-    let (previous, deadline, preview) = (None, None, Some(&log));
     let time = decider.ledger().time_range();
     let (now, blocks) = (time.earliest, &active.authorization.blocks);
     let block = blocks.for_address(request.source, now);
     let block = block.or_else(|| blocks.for_identity(verdict.identity.as_deref(), now));
     overrule(&active.authorization, request, verdict, time);
-    let limits = RequestLimits {
-        decider,
-        active,
-        previous,
-        request,
-        deadline,
-        now,
-        preview,
-        asker: Asker::Proxy(None),
-    };
+    let limits =
+        RequestLimits { preview: Some(&log), ..RequestLimits::new(decider, active, request, now) };
     let mut result = LimitResult::default();
     limits.before_auth(&mut result).await;
     if result.denied.is_none() {

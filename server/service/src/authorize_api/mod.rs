@@ -104,8 +104,10 @@ impl AuthorizeApi {
         let active = self.decider.active();
         let invalid = |_: &_| self.service.count_refused(DenialKind::Invalid);
         let values = request::context_values(message).inspect_err(invalid)?;
-        let request =
+        let mut request =
             request::parse(message, &values, &active.authorization).inspect_err(invalid)?;
+        let body = request::read_body(message, &request, &active.authorization);
+        request.context.extend(body.entries());
         let ids = attempt::ids(message, caller).inspect_err(invalid)?;
         if let Some(ids) = &ids
             && (active.has_long_term && !self.decider.refunds_once()

@@ -1,10 +1,10 @@
 //! Validates an `AuthorizeRequest`, and converts it to the request that every proxy reports.
 
 use tollgate_auth::{
-    AuthRequest, BODY_KEY, FROM_CODE_KEY, Headers, OTHER_PATH_KEY, REPORTS_END_KEY, ROUTE_KEY,
-    RequestPart, body_context_value,
+    AuthRequest, FROM_CODE_KEY, Headers, OTHER_PATH_KEY, REPORTS_END_KEY, ROUTE_KEY, RequestPart,
 };
-use tollgate_edge::parse_address;
+use tollgate_core::request_body::{BODY_KEY, VALUE_BYTES_MAX};
+use tollgate_edge::{BodyReading, RequestBody, parse_address};
 use tollgate_proto::v1::{AuthorizeView, FieldError, FieldErrorKind};
 
 use crate::authorize::{MAY_WAIT_KEY, REFUNDS_KEY, counted};
@@ -16,8 +16,8 @@ const HEADERS_MAX: usize = 1_000;
 /// Entries of a call's `values`.
 pub(super) const VALUES_MAX: usize = 64;
 
-/// The edge reads no longer member of a body.
-const MEMBER_BYTES_MAX: usize = 4 << 10;
+/// The name in `values` of the whole body.
+const BODY: &str = "body";
 
 /// The caller's values as entries of the context, of which Tollgate's own stay out of reach.
 pub(super) fn context_values(
@@ -26,19 +26,39 @@ pub(super) fn context_values(
     FieldErrorKind::check_count(VALUES_MAX, message.values.len()).map_err(|it| it.at("values"))?;
     let entry = |(&name, &value): (&&str, &&str)| match name.split_once(':') {
         Some(("body", pointer)) if pointer.starts_with('/') => {
-            let members = (value.len() <= MEMBER_BYTES_MAX).then(|| vec![value.to_owned()]);
-            Ok((format!("{BODY_KEY}{pointer}"), body_context_value(members.as_deref())))
+            let members = (value.len() <= VALUE_BYTES_MAX).then_some([value]);
+            Ok((format!("{BODY_KEY}{pointer}"), serde_json::json!(members).to_string()))
         }
         Some(("context", key)) if key != ROUTE_KEY && !key.starts_with("tollgate.") => {
             Ok((key.to_owned(), value.to_owned()))
         }
         _ => Err(FieldErrorKind::unknown_name(
             name,
-            "`body:/POINTER` or `context:NAME`, where NAME is neither `route` nor `tollgate.*`",
+            "`body`, `body:/POINTER` or `context:NAME`, where NAME is neither `route` nor \
+             `tollgate.*`",
         )
         .at("values")),
     };
-    message.values.iter().map(entry).collect()
+    message.values.iter().filter(|(name, _)| **name != BODY).map(entry).collect()
+}
+
+/// Reads the body in `values` for the request's route, and for that of its other path.
+pub(super) fn read_body(
+    message: &AuthorizeView<'_>,
+    request: &AuthRequest<'_>,
+    authorization: &Authorization,
+) -> BodyReading {
+    let mut all = BodyReading::default();
+    let Some(body) = message.values.get(BODY) else { return all };
+    // The caller has decompressed the body, since it is text.
+    let lines = request.headers.iter().filter(|(name, _)| *name == "content-type");
+    let headers = Headers::merged(lines.collect());
+    let other = AuthRequest { target: message.other_path, ..request.clone() };
+    for reader in [request, &other].into_iter().filter_map(|it| authorization.body_reader(it)) {
+        let body = RequestBody::Whole(body.as_bytes());
+        all.context.extend(reader.read(request.method, &headers, body).context);
+    }
+    all
 }
 
 /// The request that a message describes.

@@ -50,6 +50,10 @@ pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
         None | Some(Code::Ok) => return response,
         // The node is at fault: the same request may succeed later.
         Some(Code::ResourceExhausted | Code::Unavailable) => Denial::new(reasons::NO_ROOM),
+        Some(Code::OutOfRange) => Denial::with_message(
+            reasons::BODY_TOO_LARGE,
+            "the request is too large to check; the bound is `bounds.max_message_size`",
+        ),
         Some(_) => Denial::new(reasons::UNREADABLE_REQUEST),
     };
     deny(&denied)

@@ -9,12 +9,12 @@ use std::time::Duration;
 use ipnet::IpNet;
 use tollgate_auth::jwt::Revocations;
 use tollgate_auth::{
-    Authorizer, Client, ClientStore as _, Issuer, Renames, RouteLimit, Tier, Tiers,
+    AuthRequest, Authorizer, Client, ClientStore as _, Issuer, Renames, RouteLimit, Tier, Tiers,
 };
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::stranded::Definitions;
 use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
-use tollgate_edge::{DenialFormats, RouteTable};
+use tollgate_edge::{BodyReader, DenialFormats, RouteTable};
 use tollgate_registry::{BlockTable, Registry};
 
 use super::ValueSources;
@@ -29,6 +29,8 @@ pub struct Authorization {
     pub table: Arc<RouteTable>,
     /// The routes' error formats, for other proxies than the edge.
     pub denial_formats: DenialFormats,
+    /// The readers of the routes whose rules read the body, by id.
+    pub body_readers: HashMap<Arc<str>, Arc<BodyReader>>,
     /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
     /// Identifies the routes to other processes.
@@ -81,6 +83,15 @@ pub struct Authorization {
 }
 
 impl Authorization {
+    /// The reader of the request's body, if the decision depends on it.
+    #[inline]
+    pub fn body_reader(&self, request: &AuthRequest<'_>) -> Option<&Arc<BodyReader>> {
+        if self.body_readers.is_empty() {
+            return None;
+        }
+        self.body_readers.get(self.authorizer.route_of(request)?)
+    }
+
     /// Whether the route of this name has this hash.
     pub(crate) fn has_route(&self, route: &str, hash: &str) -> bool {
         self.hashes.get(route).is_some_and(|own| **own == *hash)

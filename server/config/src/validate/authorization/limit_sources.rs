@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use tollgate_auth::{
-    BODY_KEY, CredentialSource, HeaderSource, LimitAttribute, Location, ResultType, ValueSource,
+    CredentialSource, HeaderSource, LimitAttribute, Location, ResultType, ValueSource,
 };
+use tollgate_core::request_body::{BODY_KEY, FORM_KEY};
 use tollgate_core::route::PathPattern;
 use tollgate_json::Pointer;
 
@@ -17,7 +18,7 @@ use crate::validate::diagnostics::quoted_list;
 use crate::validate::hints;
 
 /// The keys that take a name after a colon.
-const KINDS: [&str; 7] = ["header", "query", "cookie", "path", "claim", "body", "cel"];
+const KINDS: [&str; 8] = ["header", "query", "cookie", "path", "claim", "body", "form", "cel"];
 
 /// A source whose text has one of these words is probably a credential.
 const SECRET_WORDS: [&str; 10] = [
@@ -102,6 +103,12 @@ impl SourceParser<'_> {
                 }
                 Location::Body(format!("{BODY_KEY}{name}").into())
             }
+            "form" => match Pointer::from_field(name) {
+                Ok(it) if it.is_single() && !it.is_root() && !name.starts_with('/') => {
+                    Location::Body(format!("{FORM_KEY}{name}").into())
+                }
+                _ => return Err(invalid("field name", "write `form:email` or `form:user[email]`")),
+            },
             _ => {
                 let expression = self.expressions.expression(name, ResultType::Text);
                 Location::Expression(expression.map_err(|error| plain(&error))?)
@@ -160,7 +167,7 @@ fn unknown(text: &str) -> SourceError {
             format!(
                 "supply it in the route's `limits`, as in `{{name: LIMIT, values: {{{}: \
                  \"header:NAME\"}}}}`; routes have {}, and `header:`, `query:`, `cookie:`, \
-                 `path:`, `claim:`, `body:` and `cel:`",
+                 `path:`, `claim:`, `body:`, `form:` and `cel:`",
                 excerpt(text),
                 quoted_list(&plain)
             )

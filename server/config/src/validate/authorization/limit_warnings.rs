@@ -31,8 +31,8 @@ pub(super) fn warn_of_condition(field: &Field<'_>, when: Option<&Policy>) {
     }
     if when.is_some_and(|when| when.inputs().has_parameters) {
         field.warn(
-            "`when` reads a header or query parameter, so a client can choose whether the limit \
-             applies",
+            "`when` reads a header, cookie or query parameter, so a client can choose whether the \
+             limit applies",
             USE_IDENTITY,
         );
     }
@@ -68,9 +68,7 @@ pub(super) fn warn_of_use(
              `error_format: null`",
         );
     }
-    let has_edge = !raw.listeners.edge.address.is_empty() && raw.listeners.edge.address != "off";
-    let has_forward_auth = !raw.listeners.http.forward_auth.proxies.is_empty()
-        || !raw.agent.http.forward_auth.proxies.is_empty();
+    let (has_edge, has_forward_auth) = (raw.has_edge(), raw.has_forward_auth());
     let mut permissions =
         raw.listeners.grpc.permissions.iter().chain(&raw.listeners.http.permissions);
     let is_for_code = permissions.any(|it| *it == Permission::Authorize);
@@ -86,23 +84,12 @@ pub(super) fn warn_of_use(
              `hold_for`; or call `Authorize`, and add `authorize` to the listener's `permissions`",
         );
     }
-    if route.has_action() && has_edge || route.auth == "deny" {
-        return;
-    }
-    let help = "send the route's requests through Tollgate's edge; that needs an `upstream` and `listeners.edge`";
-    if limit.body_keys().next().is_some() && !is_for_code {
-        let message = format!(
-            "limit `{name}` counts by the request body, which only the edge reads; other proxies \
-             get 503"
-        );
-        field.warn(message, help);
-    } else if limit.response_cost().is_some_and(|cost| cost.is_estimated_from_request) {
+    let is_at_edge = route.has_action() && has_edge;
+    if !limit.wait.is_zero() && has_forward_auth && !is_at_edge && route.auth != "deny" {
         field.warn(
-            "`from_request` needs the body, which only the edge reads; other proxies get 503",
-            help,
+            format!("forward auth cannot queue; limit `{name}` denies such requests at once"),
+            "use Tollgate's edge, or Envoy's ext_authz over gRPC",
         );
-    } else if !limit.wait.is_zero() && !is_for_code {
-        field.warn(format!("only the edge queues; limit `{name}` denies at once here"), help);
     }
 }
 
@@ -157,7 +144,7 @@ fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
     let settled = limit.response_cost().map(|cost| Cost::Expression(cost.expression.clone()));
     match (settled.as_ref().unwrap_or(&limit.cost), burst) {
         (Cost::Expression(cost), _) if cost.inputs().has_parameters => field.warn(
-            "`cost` reads a header or query parameter, so a client can choose what it pays",
+            "`cost` reads a header, cookie or query parameter, so a client can choose what it pays",
             USE_IDENTITY,
         ),
         (Cost::Fixed(hits), Some(burst)) if *hits > burst && route.tiers.is_empty() => {

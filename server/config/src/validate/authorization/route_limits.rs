@@ -325,6 +325,9 @@ fn refuse_after_auth(field: &Field<'_>, limit: &RouteLimit) {
         None if limit.when.as_ref().is_some_and(|when| when.inputs().has_identity) => {
             format!("the `when` of limit `{name}` reads the identity or the route, which are")
         }
+        None if limit.body_keys().next().is_some() => {
+            format!("the `when` of limit `{name}` reads the body, which is")
+        }
         None => return limit_warnings::warn_of_early_use(field, limit),
     };
     field.reject(

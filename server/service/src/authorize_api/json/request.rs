@@ -29,9 +29,9 @@ pub struct Authorize {
     headers: Values,
     /// The client's IP address. Required if a rule reads it.
     ip: String,
-    /// Up to 64 values that only the caller knows. `body:/POINTER` is a member of the body for a
-    /// limit's `by`, and is empty if the body lacks it. Expressions read `context:NAME` as
-    /// `context['NAME']`.
+    /// Up to 64 values that only the caller knows. `body` is the request's body, for all rules that
+    /// read it. `body:/POINTER` is a member of the body for a limit's `by`, and is empty if the
+    /// body lacks it. Expressions read `context:NAME` as `context['NAME']`.
     values: Values,
     /// The client's certificate as PEM, which the caller has verified. It counts as forward auth's.
     certificate: String,

@@ -1,0 +1,87 @@
+//! Reads the body that Envoy's `with_request_body` adds to a check request.
+//!
+//! Envoy marks each body that it has buffered as whole or partial, and drops a client's header of
+//! that name. Without the mark, only the request's own headers show that it has no body.
+
+use tollgate_auth::{AuthRequest, EDGE_KEY};
+use tollgate_core::request_body::NO_BODY_KEY;
+use tollgate_edge::{BodyReading, RequestBody};
+use tollgate_proto::authorization::BodyView;
+
+use super::AuthzService;
+use crate::snapshot::Authorization;
+
+const PARTIAL: &str = "x-envoy-auth-partial-body";
+
+/// The methods whose requests have no body unless a header announces one.
+const WITHOUT_BODY: [&str; 4] = ["GET", "HEAD", "DELETE", "OPTIONS"];
+
+/// What Envoy writes for a byte that is not UTF-8, unless it has `pack_as_bytes`.
+const REPLACEMENT: char = '!';
+
+impl AuthzService {
+    /// Reads the body for the request's route, if any route has rules that need one.
+    #[inline]
+    pub(crate) fn read_envoy_body(
+        &self,
+        request: &mut AuthRequest<'_>,
+        sent: BodyView<'_>,
+    ) -> Option<Box<BodyReading>> {
+        let authorization = &self.decider.active().authorization;
+        if authorization.body_readers.is_empty() {
+            None
+        } else {
+            read(authorization, request, sent)
+        }
+    }
+}
+
+/// A request without a body only gets a mark in its context, so that it is not routed twice.
+#[inline(never)]
+fn read(
+    authorization: &Authorization,
+    request: &mut AuthRequest<'_>,
+    sent: BodyView<'_>,
+) -> Option<Box<BodyReading>> {
+    let bytes = if sent.raw.is_empty() { sent.text.as_bytes() } else { sent.raw };
+    if bytes.is_empty() {
+        if has_no_body(request) && request.context_value(EDGE_KEY).is_none() {
+            request.context.push((NO_BODY_KEY, ""));
+        }
+        return None;
+    }
+    let reader = authorization.body_reader(request)?;
+    let is_whole = request.headers.all(PARTIAL).all(|mark| mark == b"false")
+        && sent.size <= bytes.len() as i64
+        && request.headers.all("content-length").all(|it| length(it) == Some(bytes.len()));
+    let body = if is_whole { RequestBody::Whole(bytes) } else { RequestBody::TooLarge };
+    let mut reading = reader.read(request.method, &request.headers, body);
+    // With `allow_partial_message`, a chunk that ends at Envoy's bound is marked as the whole body.
+    // A JSON document shows its own end, but a form could go on.
+    let is_form = is_whole && reading.content_type.is_none();
+    if is_form && request.headers.all("content-length").next().is_none() {
+        reading = reader.read(request.method, &request.headers, RequestBody::Unread);
+    }
+    if sent.raw.is_empty() {
+        reading.context.retain(|(_, values)| !values.contains(REPLACEMENT));
+    }
+    Some(Box::new(reading))
+}
+
+fn has_no_body(request: &AuthRequest<'_>) -> bool {
+    let (mut has_none, mut has_type) = (false, false);
+    for (name, value) in request.headers.iter() {
+        match name {
+            "content-length" if length(value) == Some(0) => has_none = true,
+            PARTIAL if value == b"false" => has_none = true,
+            "content-length" | "transfer-encoding" | PARTIAL => return false,
+            "content-type" => has_type = true,
+            _ => {}
+        }
+    }
+    has_none || !has_type && WITHOUT_BODY.contains(&request.method)
+}
+
+fn length(value: &[u8]) -> Option<usize> {
+    str::from_utf8(value).ok()?.parse().ok()
+}
