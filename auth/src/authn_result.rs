@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tollgate_core::error_code::ErrorCode;
 
 use crate::unavailable::Unavailable;
-use crate::{Identity, jwt};
+use crate::{CustomResponse, Identity, jwt, reasons};
 
 /// A provider's result for a request.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,6 +38,25 @@ pub enum CredentialError {
     /// Valid, but its owner is suspended (403).
     #[error("{0}")]
     Suspended(ErrorCode),
+    /// A service has refused it with this response for the client.
+    #[error("{0}")]
+    Relayed(ErrorCode, Arc<CustomResponse>),
+}
+
+impl CredentialError {
+    /// Whether the issuer or the service itself refuses, and not one of our checks of its answer.
+    pub(crate) fn is_inactive(&self) -> bool {
+        let theirs = [reasons::INACTIVE_TOKEN, reasons::NO_SESSION, reasons::SERVICE_FORBIDDEN];
+        match self {
+            Self::Refused(reason) => theirs.contains(reason),
+            other => matches!(other, Self::Relayed(..)),
+        }
+    }
+
+    /// Whether the response is for one request only.
+    pub(crate) fn sets_cookie(&self) -> bool {
+        matches!(self, Self::Relayed(_, response) if response.has_header("set-cookie"))
+    }
 }
 
 /// Whatever is wrong with a token, its owner needs another one: `invalid_token` is for malformed

@@ -38,6 +38,8 @@ pub struct CustomResponse {
     pub body: Box<str>,
     /// The body's media type.
     pub content_type: Box<str>,
+    /// Further headers, with names in lower case.
+    pub headers: Box<[(&'static str, Box<str>)]>,
     /// Whether the message or the body contains [`Self::RETRY_AFTER`].
     pub names_retry_after: bool,
 }
@@ -59,8 +61,14 @@ impl CustomResponse {
             message: message.into(),
             body,
             content_type: JSON.into(),
+            headers: Box::default(),
             names_retry_after: false,
         }
+    }
+
+    /// Whether [`Self::headers`] has this name.
+    pub fn has_header(&self, name: &str) -> bool {
+        self.headers.iter().any(|(own, _)| *own == name)
     }
 
     /// A limit's response with its wait. If no wait helps, the usual message replaces one that
@@ -74,12 +82,13 @@ impl CustomResponse {
             message: fill(&self.message),
             body: fill(&self.body),
             content_type: self.content_type.clone(),
+            headers: self.headers.clone(),
             names_retry_after: false,
         };
         if seconds.is_none() && filled.message != self.message {
             filled.message = kind.message().into();
             if self.body == Self::new(kind, &self.message).body {
-                filled.body = kind.texts().1.into();
+                filled.body = kind.body().into();
             }
         }
         filled
@@ -109,7 +118,7 @@ tollgate_core::declare_errors! {
         /// A limit is exhausted, or the address has sent too many invalid API keys. `Retry-After`
         /// says when to retry.
         Limited = 429 "rate_limited",
-        /// A JWKS, an issuer, the counter store or the nodes are unavailable. For counters, `on_unavailable`
+        /// A JWKS, an issuer, a service, the counter store or the nodes are unavailable. For counters, `on_unavailable`
         /// of the limit and the route applies.
         Unavailable = 503 "unavailable",
         /// Tollgate has a bug.
@@ -157,6 +166,11 @@ impl DenialKind {
     /// The human-readable message.
     pub const fn message(self) -> &'static str {
         self.texts().0
+    }
+
+    /// The usual JSON body.
+    pub const fn body(self) -> &'static str {
+        self.texts().1
     }
 
     /// The message and the whole body. Floods are denied, so a denial must not allocate its body.
@@ -243,6 +257,14 @@ impl Denial {
         self.response.as_ref().map_or(JSON, |response| &response.content_type)
     }
 
+    /// The headers of the response, except those of its body and of limits. A name may repeat.
+    #[inline]
+    pub fn headers(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let own = self.response.as_ref().map_or(&[][..], |response| &response.headers);
+        let challenges = self.challenges.iter().map(|value| ("www-authenticate", &**value));
+        challenges.chain(own.iter().map(|(name, value)| (*name, &**value)))
+    }
+
     /// The response body.
     pub fn body(&self) -> Cow<'static, str> {
         if let Some(response) = &self.response {
@@ -253,7 +275,7 @@ impl Denial {
         let (code, message) = (self.kind.code(), self.kind.message());
         match &self.header {
             Some(name) => format!(r#"{{"error":"{code}","message":"{message}: {name}"}}"#).into(),
-            None => self.kind.texts().1.into(),
+            None => self.kind.body().into(),
         }
     }
 }
@@ -265,6 +287,9 @@ impl From<CredentialError> for Denial {
             | CredentialError::Refused(reason)
             | CredentialError::Suspended(reason) => Self::new(reason),
             CredentialError::Key(reason) => Self { is_wrong_key: true, ..Self::new(reason) },
+            CredentialError::Relayed(reason, response) => {
+                Self { response: Some(response), ..Self::new(reason) }
+            }
             CredentialError::Token(refused) => {
                 let denied = Self::new(refused.error_code());
                 Self { token: Some(refused), ..denied }

@@ -53,6 +53,19 @@ impl Identity {
         Self { provider: "anonymous".into(), tier, is_anonymous: true, ..Self::default() }
     }
 
+    /// The identity of a request that a service allows without naming its caller.
+    pub(crate) fn approved() -> Self {
+        Self { proof: Proof::of_service(), ..Self::anonymous(None) }
+    }
+
+    /// Whether both are equal, apart from what a service may answer differently each time.
+    pub(crate) fn is_same_caller(&self, other: &Self) -> bool {
+        self == other
+            || self.parts().any(Self::is_from_service)
+                && (&self.provider, &self.key) == (&other.provider, &other.key)
+                && (&self.user, &self.client) == (&other.user, &other.client)
+    }
+
     /// Whether this field is unknown rather than absent.
     pub(crate) fn is_unusable(&self, field: IdentityField) -> bool {
         self.unusable.iter().any(|unusable| unusable.field == field)

@@ -40,8 +40,8 @@ pub use self::api_key::{
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, EdgeGuards, OTHER_PATH_KEY, Provider, ProviderKind,
-    ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
+    AuthVerdict, Authorized, Authorizer, EdgeGuards, HttpProvider, OTHER_PATH_KEY, Provider,
+    ProviderKind, ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateField, CertificateNames, CertificateSettings, CertificateSource, Certificates,

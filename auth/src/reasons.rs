@@ -68,6 +68,8 @@ declare_errors! {
         RESERVED_HEADER = 400 "reserved_header",
         /// The request has different credentials where only one is allowed.
         SEVERAL_CREDENTIALS = 400 "several_credentials",
+        /// The credential and the parts in an `http` provider's `send` exceed 16 KiB.
+        TOO_LONG_FOR_SERVICE = 400 "too_long_for_service",
         /// Envoy's check request is undecodable. With `with_request_body`, set `pack_as_bytes`.
         UNREADABLE_REQUEST = 400 "unreadable",
         /// The credential has a space, a control character or a non-ASCII character. For `Bearer
@@ -82,10 +84,11 @@ declare_errors! {
         /// The API key has expired. `tollgate keys update` changes its expiry.
         EXPIRED_KEY = 401 "expired_key",
         /// The token is an API key, another issuer's JWT, too long, or lacks the provider's
-        /// `prefixes`. It was not sent to the issuer.
+        /// `prefixes`. It was not sent to the issuer or service.
         FOREIGN_TOKEN = 401 "foreign_token",
         /// The issuer says that the token is not active: unknown, expired or revoked. Keycloak also
-        /// says so if the token's audience lacks the provider's `client.id`.
+        /// says so if the token's audience lacks the provider's `client.id`. An open request also
+        /// ends with this reason if the service of an `http` provider no longer allows it.
         INACTIVE_TOKEN = 401 "inactive_token",
         /// The issuer says that the token is an ID token, a refresh token or of another type. Send
         /// an access token.
@@ -95,6 +98,12 @@ declare_errors! {
         /// The introspection response has no `token_type`, as for a refresh token. If the issuer
         /// never sends it, set `require_type: false`.
         UNTYPED_TOKEN = 401 "untyped_token",
+        /// The service of an `http` provider has answered 2xx, but names no user or client, or says
+        /// `active: false`. If the session is valid, check the provider's `claims`.
+        NO_SESSION = 401 "no_session",
+        /// The service of an `http` provider has answered 401 or with a redirect, which the client
+        /// gets.
+        SERVICE_UNAUTHENTICATED = 401 "service_unauthenticated",
         /// The API key is too long.
         KEY_TOO_LONG = 401 "long",
         /// The request has no credential that the route accepts. Check the route's `auth` and
@@ -132,6 +141,8 @@ declare_errors! {
         ROUTE = 403 "route",
         /// The credential lacks one of the route's `scopes`.
         SCOPE = 403 "scope",
+        /// The service of an `http` provider has answered 403, or OPA's rule is false or undefined.
+        SERVICE_FORBIDDEN = 403 "service_forbidden",
         /// The API key is suspended. `tollgate keys resume` reactivates it.
         SUSPENDED_KEY = 403 "suspended_key",
         /// The `allow` policy exceeded its evaluation budget, for example on a long list.
@@ -157,11 +168,11 @@ declare_errors! {
         /// The verdict depends on the time, and no majority of the clocks agrees on it. Check
         /// `tollgate status`.
         CLOCKS_DISAGREE = 503 "clocks_disagree",
-        /// The issuer did not answer for this token; a node's event `introspection_failed` has the
-        /// cause. A standalone edge calls no issuer.
+        /// The issuer, or the service of an `http` provider, gave no usable answer; a node's event
+        /// `introspection_failed` has the cause. A standalone edge calls neither.
         INTROSPECTION_FAILED = 503 "introspection_failed",
         /// Invalid tokens have exceeded the provider's `invalid_token_rate`, or too many tokens
-        /// wait for the issuer.
+        /// wait for the issuer or service.
         INTROSPECTION_THROTTLED = 503 "introspection_throttled",
         /// No JWKS fetch has succeeded yet. Check the issuer and `keys.url`.
         KEYS_NOT_FETCHED = 503 "keys_not_fetched",

@@ -72,7 +72,9 @@ fn provider(provider: &authorization::Provider) -> Provider {
                 keys: ApiKeys::new(settings.clone(), Registry::none()),
             }
         }
-        ProviderSettings::Introspection { .. } => unreachable!("the rules call no issuer"),
+        ProviderSettings::Introspection { .. } | ProviderSettings::Http { .. } => {
+            unreachable!("the rules call no issuer")
+        }
         ProviderSettings::Token { locations: places, is_forwarded, settings, keys } => {
             let KeySource::Local(keys) = keys else { unreachable!("the rules have their keys") };
             let (keys, revoked) = (Arc::new(keys.clone()), Arc::new(RevocationList::default()));

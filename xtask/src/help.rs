@@ -128,6 +128,7 @@ Environment
   TOLLGATE_NGINX, TOLLGATE_CADDY, TOLLGATE_TRAEFIK
                      proxies to test with; else from PATH if recent enough, else from conda-forge
   TOLLGATE_HAPROXY   a HAProxy binary with Lua; `bench peers --help` lists the other peers'
+  TOLLGATE_OPA       an Open Policy Agent binary, 1.0 or later; else from PATH, else from conda-forge
   TOLLGATE_OAUTH2_PROXY
                      an oauth2-proxy binary; else from PATH, else from conda-forge
   TOLLGATE_PEBBLE    a folder with pebble and pebble-challtestsrv; else built with Go

@@ -14,7 +14,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// The password, or the user name if the password is empty. Clients that cannot send an empty
 /// password put a placeholder there, so a minted key also counts as the user name.
-pub(super) fn key(credentials: &str) -> Option<String> {
+pub(crate) fn key(credentials: &str) -> Option<String> {
     let decoded = BASE64.decode(credentials).ok()?;
     let (user, password) = decoded.split_at(decoded.iter().position(|byte| *byte == b':')?);
     // `echo KEY | base64` adds a line break. The user name may have any encoding.

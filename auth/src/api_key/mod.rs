@@ -10,7 +10,7 @@
 //! An unknown ID, a wrong secret, and a revoked key with a wrong secret get the same response after
 //! the same time: a miss is padded to cover the cost of reading a key.
 
-mod basic;
+pub(crate) mod basic;
 mod key;
 mod pepper;
 #[cfg(test)]

@@ -9,8 +9,8 @@ use super::Authorizer;
 use crate::{AuthRequest, AuthVerdict, Denial, Identity, reasons};
 
 impl Authorizer {
-    /// Authorizes a request that the proxy forwards unchanged. Waits only for a provider's keys or
-    /// its issuer.
+    /// Authorizes a request that the proxy forwards unchanged. Waits only for a provider's keys,
+    /// its issuer or its service.
     pub async fn authorize<'a>(
         &'a self,
         request: &AuthRequest<'a>,
@@ -56,6 +56,11 @@ impl Authorizer {
             })
             .await;
         }
+        if self.has_services
+            && verdict.outcome.as_ref().is_err_and(|it| it.reason == reasons::NO_CREDENTIALS.name())
+        {
+            out_of_line(|| self.ask_for_login(newer, request, now.latest, &mut verdict)).await;
+        }
         if now.earliest == now.latest {
             return verdict;
         }
@@ -67,7 +72,11 @@ impl Authorizer {
             if let Some(all) = self.readings(request, &mut early) {
                 self.check_readings(newer, request, all, assumed, now.earliest, &mut early).await;
             }
-            reason(&early) == reason(&verdict) && early.identity == verdict.identity
+            let is_same_caller = match (&early.identity, &verdict.identity) {
+                (Some(early), Some(late)) => early.is_same_caller(late),
+                (early, late) => early == late,
+            };
+            reason(&early) == reason(&verdict) && is_same_caller
         });
         if is_same_earlier.await {
             return verdict;

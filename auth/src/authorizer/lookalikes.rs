@@ -129,7 +129,7 @@ impl Authorizer {
             let mut result = outcome.map(|allowed| allowed.identity);
             if let (Ok(identity), Ok(own)) = (&result, &mut verdict.outcome)
                 && !identity.is_anonymous
-                && *identity != own.identity
+                && !identity.is_same_caller(&own.identity)
             {
                 // Blocks, limits and caches know one caller for each request.
                 if own.identity.is_anonymous {

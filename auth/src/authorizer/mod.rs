@@ -15,6 +15,7 @@ mod client_record;
 mod describe;
 mod entry;
 mod guards;
+mod http_provider;
 mod lookalikes;
 mod mounts;
 mod opaque_token;
@@ -33,7 +34,6 @@ mod tests;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::{NormalizedPath, PathError, PathOptions, normalize};
 use tollgate_core::route::{self, RouteRequest};
@@ -42,6 +42,7 @@ use tollgate_runtime::boxed::out_of_line;
 
 pub use self::authorized::Authorized;
 pub use self::guards::EdgeGuards;
+pub use self::http_provider::HttpProvider;
 pub use self::mounts::OTHER_PATH_KEY;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
@@ -53,7 +54,7 @@ use crate::denial::Denial;
 use crate::reasons;
 use crate::{
     AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity, NormalizedTarget,
-    Policy, PolicyContext, PolicyResult, Renames, RouteLimit, jwt,
+    Policy, PolicyContext, PolicyResult, Renames, Requirement, RouteLimit, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -71,6 +72,8 @@ pub struct Authorizer {
     anonymous: Arc<Identity>,
     clients: Option<Arc<dyn ClientStore>>,
     renames: Arc<Renames>,
+    /// Whether there is an `http` provider.
+    has_services: bool,
 }
 
 /// Common credential headers, possibly meant only for the upstream.
@@ -114,6 +117,7 @@ impl Authorizer {
         let anonymous = Arc::new(Identity::anonymous(None));
         Self {
             table,
+            has_services: providers.iter().any(|it| matches!(it.kind, ProviderKind::Http(_))),
             providers,
             carriers,
             tolerated,
@@ -250,20 +254,21 @@ impl Authorizer {
         now: Wall,
     ) -> Vec<(&'a str, AuthnResult)> {
         let Some(rule) = self.table.by_id.get(route) else { return Vec::new() };
-        let RouteAccess::Required { providers, .. } = &rule.access else { return Vec::new() };
-        let Ok(results) = self.run_providers(providers, self, request, now).await else {
+        let RouteAccess::Required { requirement, providers, .. } = &rule.access else {
             return Vec::new();
         };
+        let results = self.run_providers(requirement, providers, self, request, now).await;
         let named = providers.iter().filter_map(|index| self.providers.get(*index));
         named
             .map(|provider| &*provider.name)
-            .zip(results.into_iter().map(|one| one.outcome.result))
+            .zip(results.into_iter().flatten().map(|one| one.outcome.result))
             .collect()
     }
 
-    /// Runs the providers at these indexes concurrently, so that waits for keys do not add up.
+    /// Runs the providers at these indexes, which are those of the requirement.
     async fn run_providers<'a>(
         &'a self,
+        requirement: &Requirement,
         providers: &[usize],
         newer: &'a Self,
         request: &AuthRequest<'a>,
@@ -276,20 +281,15 @@ impl Authorizer {
             Ok(if is_newest { own } else { newer.provider(&own.name).unwrap_or(own) })
         };
         let all = if is_newest { &*self.providers } else { self.peers_under(newer) };
-        let mut results = match providers {
-            // Most routes have one provider.
-            [only] if let Ok(one) = resolve(only) => {
-                vec![one.authenticate(request, Peers { all, of_route: &[] }, now).await]
-            }
-            several => {
-                let of_route = several.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
-                let peers = Peers { all, of_route: &of_route };
-                let run = |index: usize| of_route[index].authenticate(request, peers, now);
-                out_of_line(|| join_all((0..of_route.len()).map(run))).await
-            }
-        };
-        deduplicate(&mut results);
-        Ok(results)
+        // Most routes have one provider.
+        if let [only] = providers {
+            let peers = Peers { all, of_route: &[] };
+            let mut results = vec![resolve(only)?.authenticate(request, peers, now).await];
+            deduplicate(&mut results);
+            return Ok(results);
+        }
+        let own = providers.iter().map(resolve).collect::<Result<Vec<_>, Denial>>()?;
+        Ok(out_of_line(|| self.run_several(requirement, providers, &own, all, request, now)).await)
     }
 
     /// The newer providers, unless they lack one that a route of this configuration may rely on.
@@ -348,7 +348,7 @@ impl Authorizer {
             RouteAccess::Deny => return Err(Denial::new(reasons::ROUTE)),
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };
-        let results = self.run_providers(providers, newer, request, now).await?;
+        let results = self.run_providers(requirement, providers, newer, request, now).await?;
         let missing = || crate::AuthnOutcome::new(AuthnResult::Missing);
         let outcome = requirement.evaluate(&|index| {
             let at = providers.binary_search(&index).ok();

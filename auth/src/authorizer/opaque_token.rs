@@ -30,17 +30,11 @@ pub(super) async fn verify(
     let outcome = match introspector.cached(text, now) {
         Ok(outcome) => outcome,
         Err(_) if introspector.is_foreign(text) => return None,
-        Err(miss) => {
-            let keys = peers.all.iter().find_map(|provider| match &provider.kind {
-                ProviderKind::ApiKey { keys, .. } => Some(keys),
-                _ => None,
-            });
-            match keys.map_or(Ok(false), |keys| keys.is_imported(text)) {
-                Ok(true) => return None,
-                Ok(false) => introspector.introspect(text, miss, request.source, now).await,
-                Err(unavailable) => Err(unavailable),
-            }
-        }
+        Err(miss) => match is_imported_key(text, peers.all) {
+            Ok(true) => return None,
+            Ok(false) => introspector.introspect(text, miss, request.source, now).await,
+            Err(unavailable) => Err(unavailable),
+        },
     };
     let token = match outcome {
         Ok(Ok(token)) => token,
@@ -48,16 +42,35 @@ pub(super) async fn verify(
         Err(unavailable) => return Some(AuthnResult::Unavailable(unavailable)),
     };
     let checked = token.check(&introspector.settings().claims, revocations, now).and_then(|()| {
-        token.registered.bound_to.map_or(Ok(()), |bound| check_binding(&bound, request, peers.all))
+        let bound_to = token.registered.as_ref().and_then(|registered| registered.bound_to);
+        bound_to.map_or(Ok(()), |bound| check_binding(&bound, request, peers.all))
     });
     Some(match checked {
-        Ok(()) if request.is_at_edge() => {
-            let opaque = OpaqueToken { text: text.into(), endpoint: introspector.endpoint_id() };
-            AuthnResult::Verified(Arc::new(token.identity.with_opaque_token(opaque)))
-        }
-        Ok(()) => AuthnResult::Verified(Arc::clone(&token.identity)),
+        Ok(()) => with_proof(&token.identity, text, introspector, request),
         Err(error) => AuthnResult::Invalid(CredentialError::Token(error)),
     })
+}
+
+/// The result for an active token. An edge gets its text too, to ask again while the request lasts.
+pub(super) fn with_proof(
+    identity: &Arc<Identity>,
+    text: &str,
+    introspector: &Introspector,
+    request: &AuthRequest<'_>,
+) -> AuthnResult {
+    if !request.is_at_edge() {
+        return AuthnResult::Verified(Arc::clone(identity));
+    }
+    let opaque = OpaqueToken { text: text.into(), endpoint: introspector.endpoint_id() };
+    AuthnResult::Verified(Arc::new(identity.with_opaque_token(opaque)))
+}
+
+pub(super) fn is_imported_key(text: &str, providers: &[Provider]) -> Result<bool, Unavailable> {
+    let keys = providers.iter().find_map(|provider| match &provider.kind {
+        ProviderKind::ApiKey { keys, .. } => Some(keys),
+        _ => None,
+    });
+    keys.map_or(Ok(false), |keys| keys.is_imported(text))
 }
 
 impl Authorizer {
@@ -67,6 +80,7 @@ impl Authorizer {
         let Proof::Opaque(token, opaque) = &identity.proof else { return false };
         let mut all = self.providers.iter().filter_map(|provider| match &provider.kind {
             ProviderKind::Introspection { introspector, .. } => Some(introspector),
+            ProviderKind::Http(http) => Some(&http.introspector),
             _ => None,
         });
         let is_namesake = |it: &&Arc<Introspector>| {
@@ -84,7 +98,7 @@ impl Authorizer {
 }
 
 /// Whether a JWT provider is responsible for this text.
-fn verifies_locally(provider: &Provider, text: &str) -> bool {
+pub(super) fn verifies_locally(provider: &Provider, text: &str) -> bool {
     let ProviderKind::Token { verifier, .. } = &provider.kind else { return false };
     let is_own = |issuer: &str| verifier.settings().issuer.matches(issuer);
     Token::new(text.as_bytes()).is_ok_and(|token| token.issuer().is_ok_and(is_own))

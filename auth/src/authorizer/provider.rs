@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tollgate_core::time::Wall;
 use tollgate_runtime::boxed::out_of_line;
 
-use super::opaque_token;
+use super::{HttpProvider, opaque_token};
 use crate::api_key::KeyLookup;
 use crate::introspection::Introspector;
 use crate::jwt::{self, Token};
@@ -47,6 +47,8 @@ pub enum ProviderKind {
         /// The tokens that operators have revoked.
         revocations: Arc<dyn jwt::Revocations>,
     },
+    /// By asking the operator's own service.
+    Http(HttpProvider),
     /// By API key.
     ApiKey {
         /// The credential's possible locations in a request.
@@ -91,7 +93,7 @@ pub(super) struct AuthnAttempt<'a> {
 }
 
 impl<'a> AuthnAttempt<'a> {
-    fn new(result: AuthnResult) -> Self {
+    pub(super) fn new(result: AuthnResult) -> Self {
         let is_wrong_key = matches!(result, AuthnResult::Invalid(CredentialError::Key(_)));
         let outcome = AuthnOutcome::new(result);
         Self {
@@ -105,9 +107,18 @@ impl<'a> AuthnAttempt<'a> {
         }
     }
 
-    fn with_credential(found: Credential<'a>, result: AuthnResult, is_foreign: bool) -> Self {
+    pub(super) fn with_credential(
+        found: Credential<'a>,
+        result: AuthnResult,
+        is_foreign: bool,
+    ) -> Self {
         let Credential { text, carrier, copies, .. } = found;
         Self { credential: Some(text), is_foreign, carrier, copies, ..Self::new(result) }
+    }
+
+    #[inline]
+    pub(super) fn forwarded_if(self, is_forwarded: bool) -> Self {
+        Self { is_forwarded, ..self }
     }
 
     fn carriers(&self) -> impl Iterator<Item = &Carrier<'a>> {
@@ -139,20 +150,18 @@ impl Provider {
                 let foreign =
                     AuthnResult::Invalid(CredentialError::Refused(reasons::FOREIGN_TOKEN));
                 let (is_foreign, result) = (result.is_none(), result.unwrap_or(foreign));
-                AuthnAttempt {
-                    is_forwarded: *is_forwarded,
-                    ..AuthnAttempt::with_credential(found, result, is_foreign)
-                }
+                AuthnAttempt::with_credential(found, result, is_foreign).forwarded_if(*is_forwarded)
+            }
+            ProviderKind::Http(http) => {
+                out_of_line(|| http.authenticate(request, peers, now)).await
             }
             ProviderKind::Token { sources, is_forwarded, verifier } => match find(sources, request)
             {
                 Ok(found) => {
                     let (result, is_foreign) =
                         verify(verifier, &found.text, request, peers.all, now).await;
-                    AuthnAttempt {
-                        is_forwarded: *is_forwarded,
-                        ..AuthnAttempt::with_credential(found, result, is_foreign)
-                    }
+                    AuthnAttempt::with_credential(found, result, is_foreign)
+                        .forwarded_if(*is_forwarded)
                 }
                 Err(result) => AuthnAttempt::new(result),
             },
@@ -162,19 +171,18 @@ impl Provider {
                         true => keys.identify_basic(&found.text, now),
                         false => keys.identify(&found.text, now),
                     };
-                    AuthnAttempt {
-                        is_forwarded: *is_forwarded,
-                        ..AuthnAttempt::with_credential(found, result, is_foreign)
-                    }
+                    AuthnAttempt::with_credential(found, result, is_foreign)
+                        .forwarded_if(*is_forwarded)
                 }
                 Err(result) => AuthnAttempt::new(result),
             },
         }
     }
 
-    fn sources(&self) -> &[CredentialSource] {
+    pub(super) fn sources(&self) -> &[CredentialSource] {
         match &self.kind {
             ProviderKind::Certificate { .. } => &[],
+            ProviderKind::Http(http) => &http.service.sources,
             ProviderKind::Token { sources, .. }
             | ProviderKind::Introspection { sources, .. }
             | ProviderKind::ApiKey { sources, .. } => sources,
@@ -235,15 +243,15 @@ pub(super) fn carriers_to_strip<'a>(attempts: &[AuthnAttempt<'a>]) -> Vec<Carrie
 }
 
 /// A credential, and what carries it.
-struct Credential<'a> {
-    text: Cow<'a, str>,
+pub(super) struct Credential<'a> {
+    pub(super) text: Cow<'a, str>,
     carrier: Option<Carrier<'a>>,
     copies: Box<[Carrier<'a>]>,
-    source: &'a CredentialSource,
+    pub(super) source: &'a CredentialSource,
 }
 
 /// The single credential in these sources, or the result to report instead.
-fn find<'a>(
+pub(super) fn find<'a>(
     sources: &'a [CredentialSource],
     request: &AuthRequest<'a>,
 ) -> Result<Credential<'a>, AuthnResult> {

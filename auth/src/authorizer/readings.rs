@@ -11,6 +11,7 @@ use tollgate_core::route::{HeaderLookup as _, Lookalike, Match, Resemblance, Rou
 use super::ROUTE_KEY;
 use super::table::{Route, RuleTable, UNNAMED_METHOD};
 use crate::body::{self, BodyError};
+use crate::introspection::SentPart;
 use crate::policy::Terms;
 use crate::{AuthRequest, Denial, reasons};
 
@@ -116,7 +117,11 @@ impl RuleTable {
                         continue;
                     }
                     true => method != sent.method && own.terms.reads_method,
-                    false => route.has_guard_beyond(own) || route.terms != Terms::default(),
+                    false => {
+                        route.has_guard_beyond(own)
+                            || route.terms != Terms::default()
+                            || route.sent.contains(&SentPart::Path)
+                    }
                 };
                 if may_differ {
                     let target = format!("{path}?{}", sent.query);

@@ -1,5 +1,6 @@
 //! Finds the rules that need a part of the request, for callers that may leave it out.
 
+use crate::introspection::SentPart;
 use crate::{LimitAttribute, Location, Policy, RouteAccess, RouteLimit, Rule};
 
 /// A part that every real request has.
@@ -22,6 +23,15 @@ impl RequestPart {
             Self::Host => policy.reads("request.host"),
             Self::Target => policy.reads("request.path") || policy.reads("request.query"),
             Self::Address => policy.reads("request.source_ip"),
+        }
+    }
+
+    fn is_sent_as(self, sent: &SentPart) -> bool {
+        match self {
+            Self::Method => *sent == SentPart::Method,
+            Self::Host => *sent == SentPart::Host,
+            Self::Target => *sent == SentPart::Path,
+            Self::Address => *sent == SentPart::Ip,
         }
     }
 
@@ -53,6 +63,7 @@ impl Rule {
         let needs_address = !self.allow_from.is_empty()
             || self.access == RouteAccess::Public && self.limits.iter().any(counts_callers);
         part == RequestPart::Address && needs_address
+            || self.sent.iter().any(|sent| part.is_sent_as(sent))
             || self.allow.iter().any(|policy| part.is_read_by(policy))
             || self.limits.iter().any(|limit| limit.reads(part))
     }

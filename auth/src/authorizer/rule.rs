@@ -8,10 +8,11 @@ use ipnet::IpNet;
 use tollgate_core::error_code::ErrorCode;
 
 use super::guards::EdgeGuards;
+use crate::introspection::SentPart;
 use crate::jwt::JwtError;
 use crate::{
-    Denial, DenialKind, HeaderPolicy, Identity, Policy, Requirement, RouteLimit, network_contains,
-    reasons,
+    CustomResponse, Denial, DenialKind, HeaderPolicy, Identity, Policy, Requirement, RouteLimit,
+    network_contains, reasons,
 };
 
 const BEARER: &str = "Bearer";
@@ -25,6 +26,8 @@ pub struct Rule {
     pub allow_from: Box<[IpNet]>,
     /// The required authentication.
     pub access: RouteAccess,
+    /// The parts of a request by which the services of its providers judge it.
+    pub sent: Box<[SentPart]>,
     /// The URL of the protected-resource metadata, which challenges name (RFC 9728 §5.1).
     pub metadata_url: Option<Box<str>>,
     /// Scopes that the credential must all have.
@@ -72,6 +75,7 @@ impl Rule {
             id,
             allow_from: Box::default(),
             access: RouteAccess::Public,
+            sent: Box::default(),
             metadata_url: None,
             scopes: Vec::new(),
             allow: Box::default(),
@@ -109,7 +113,11 @@ impl Rule {
     /// Adds the `WWW-Authenticate` values to a 401. A missing credential gets no error code (RFC
     /// 6750 §3.1).
     pub(super) fn challenge(&self, denial: Denial) -> Denial {
-        if denial.kind != DenialKind::Unauthenticated {
+        let is_complete =
+            |it: &CustomResponse| it.status != 401 || it.has_header("www-authenticate");
+        if denial.kind != DenialKind::Unauthenticated
+            || denial.response.as_deref().is_some_and(is_complete)
+        {
             return denial;
         }
         let error = (denial.reason != reasons::NO_CREDENTIALS.name()).then_some("invalid_token");

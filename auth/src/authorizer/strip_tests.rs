@@ -25,6 +25,7 @@ fn authorizer(providers: Vec<ProviderKind>, is_optional: bool) -> Authorizer {
         metadata_url: None,
         id: "all".into(),
         access: RouteAccess::Required { requirement, providers: indexes, schemes: Box::default() },
+        sent: Box::default(),
         scopes: Vec::new(),
         allow: Box::default(),
         shadow: None,

@@ -11,6 +11,7 @@ use tollgate_core::route::{
 };
 
 use super::Rule;
+use crate::introspection::SentPart;
 use crate::policy::Terms;
 use crate::{Denial, Headers, RouteLimit, reasons};
 
@@ -60,7 +61,10 @@ impl RuleTable {
         let routes =
             Routes::new(all.iter().map(|(matcher, _)| matcher.clone()).zip(0..).collect())?;
         let lookalikes = Lookalikes::new(&routes, spellings);
-        let is_stricter = |one: usize, other: usize| all[one].1.has_guard_beyond(&all[other].1);
+        let is_stricter = |one: usize, other: usize| {
+            // A service may deny the path of this route, but not a lookalike.
+            all[one].1.has_guard_beyond(&all[other].1) || all[one].1.sent.contains(&SentPart::Path)
+        };
         let mut overlaps = HashMap::<&str, Overlap>::default();
         for ((_, rule), of_path) in all.iter().zip(lookalikes.overlaps(all.len(), &is_stricter)) {
             let overlap = overlaps.entry(&rule.id).or_default();
@@ -74,7 +78,19 @@ impl RuleTable {
             let named = policies.iter().filter_map(|policy| policy.header_names()).flatten();
             table.judged_headers.extend(named.cloned());
             table.judged_headers.extend(matcher.headers.iter().map(|it| Box::from(&*it.name)));
-            let terms = Terms::new(policies.into_iter());
+            let mut terms = Terms::new(policies.into_iter());
+            for part in &rule.sent {
+                match part {
+                    SentPart::Method => {
+                        terms.reads_method = true;
+                        terms.overlooks_head = true;
+                    }
+                    SentPart::Header(name) => {
+                        table.judged_headers.insert(name.clone());
+                    }
+                    _ => {}
+                }
+            }
             let overlap = overlaps[&*rule.id];
             let counts_suffix =
                 spellings.path_suffixes && rule.limits.iter().any(RouteLimit::counts_by_path);

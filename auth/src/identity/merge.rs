@@ -6,8 +6,12 @@ use super::{Identity, IdentityField, Proof};
 
 impl Identity {
     /// The first identity, with what it lacks of a user, email, client and claims from the others.
+    /// A service that has only allowed the request is never the first.
     pub(crate) fn merge(all: &[&Arc<Self>]) -> Self {
-        let Some((first, others)) = all.split_first() else { return Self::default() };
+        let start = all.iter().position(|it| !it.is_anonymous || !it.is_from_service());
+        let Some((first, others)) = all[start.unwrap_or(0)..].split_first() else {
+            return Self::default();
+        };
         let mut merged = Self::clone(first);
         merged.proof = Proof::of_all(all);
         for other in others {

@@ -24,7 +24,7 @@ pub enum Proof {
     Certificate(CertificateProof),
     /// The API key [`Identity::key`], with the secret of this [tag](crate::SecretHash::tag).
     Key(u64),
-    /// A JWT or an opaque token.
+    /// A JWT, an opaque token, or the answer of a service.
     Token(Arc<TokenProof>),
     /// The opaque token of one request at an edge, whose issuer is asked again while that lasts.
     Opaque(Arc<TokenProof>, Arc<OpaqueToken>),
@@ -33,7 +33,7 @@ pub enum Proof {
 }
 
 /// The claims that revocations match, and a token's end. Times are nanoseconds since the epoch.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 pub struct TokenProof {
     /// The names by which revocations and blocks can refer to its issuer.
     pub(crate) issuers: Box<[Box<str>]>,
@@ -90,6 +90,11 @@ impl PartialEq for Proof {
 }
 
 impl Proof {
+    /// A service has no issuer, so no revocation matches its answers.
+    pub(crate) fn of_service() -> Self {
+        Self::Token(Arc::default())
+    }
+
     pub(super) fn of_all(identities: &[&Arc<Identity>]) -> Self {
         let mut all = Vec::with_capacity(identities.len());
         for identity in identities {
@@ -114,6 +119,11 @@ impl Identity {
         let claims = self.claims.as_ref().filter(|_| self.token().is_none());
         let proved = self.token().into_iter().flat_map(|token| &token.issuers);
         proved.map(Box::as_ref).chain(claims.and_then(|it| it.get("iss")?.as_str()))
+    }
+
+    /// Whether an `http` provider alone has proved it.
+    pub(crate) fn is_from_service(&self) -> bool {
+        self.token().is_some_and(|token| token.issuers.is_empty())
     }
 
     /// A copy whose proof has the text of its opaque token. No cache may keep it.

@@ -1,4 +1,5 @@
-//! Verifies opaque tokens by asking their issuer (RFC 7662).
+//! Asks an issuer about opaque tokens (RFC 7662), or the service of an `http` provider about
+//! requests. For a service, the "token" is the text of a [`Question`].
 //!
 //! ```text
 //! cache      a recent result for this token
@@ -8,9 +9,15 @@
 //!
 //! Calls run on a runtime of their own, so a request that is cancelled fails no other.
 
+mod call_log;
 mod endpoint;
+mod question;
 mod recheck;
 mod response;
+mod service;
+mod service_answer;
+#[cfg(test)]
+mod service_tests;
 #[cfg(test)]
 mod tests;
 mod throttle;
@@ -29,13 +36,19 @@ use quick_cache::sync::Cache;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tollgate_core::time::Wall;
+use tollgate_http::HttpFetcher;
 
-pub use self::endpoint::{ClientAuth, ClientSecret, Endpoint, EndpointSettings, Introspect};
+use self::call_log::{CallError, CallLog};
+use self::endpoint::Endpoint;
+pub use self::endpoint::{ClientAuth, ClientSecret, EndpointSettings};
+pub(crate) use self::question::Question;
+pub use self::question::SentPart;
 use self::recheck::Rechecks;
 use self::response::ActiveToken;
-pub use self::response::Response;
+use self::service::Service;
+pub use self::service::{Protocol, ServiceSettings};
 use self::throttle::Throttle;
 use crate::jwks::clock;
 use crate::jwt::{self, Token};
@@ -60,7 +73,7 @@ const PENDING_MAX: usize = 4_096;
 /// Longer tokens are not sent.
 const TOKEN_BYTES_MAX: usize = 16 * 1024;
 
-/// Settings of an introspection provider, validated by the caller.
+/// Settings of an `introspection` or `http` provider, validated by the caller.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// What a response must say, and how it becomes an identity.
@@ -77,10 +90,41 @@ pub struct Settings {
     pub inactive_interval: Duration,
 }
 
+/// Whom a provider asks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// An issuer's introspection endpoint.
+    Issuer(EndpointSettings),
+    /// The operator's own service.
+    Service(ServiceSettings),
+}
+
+/// Asks about tokens.
+trait Introspect: Send + Sync {
+    /// Makes one call. The caller applies the timeout.
+    fn introspect<'a>(
+        &'a self,
+        token: &'a str,
+        claims: &'a jwt::Settings,
+    ) -> BoxFuture<'a, Result<Answer, CallError>>;
+
+    /// Equal for providers that call one URL in one way, in any process.
+    fn id(&self) -> u64;
+}
+
+/// The result of a call.
+struct Answer {
+    result: Result<ActiveToken, CredentialError>,
+    /// The longest time for which it may be reused, if it states one.
+    lifetime: Option<Duration>,
+}
+
 /// Checks the tokens of one issuer.
 pub struct Introspector {
     settings: Settings,
-    endpoint: Box<dyn Introspect>,
+    /// A standalone edge has none: it lacks the secret, and leaves tokens to its nodes.
+    endpoint: Option<Box<dyn Introspect>>,
+    log: CallLog,
     /// Keys the cache, so that its memory does not help to guess a token.
     key: hmac::Key,
     active: Cache<Digest, (Instant, Arc<ActiveToken>), Weight>,
@@ -92,27 +136,62 @@ pub struct Introspector {
     runtime: Handle,
 }
 
-type Digest = [u8; 32];
+pub(crate) type Digest = [u8; 32];
 
 /// What the issuer says of a token, unless it cannot be asked.
 pub(crate) type Outcome = Result<Result<Arc<ActiveToken>, CredentialError>, Unavailable>;
 
 /// A token that is not in the cache.
+#[derive(Clone, Copy)]
 pub(crate) struct Miss {
     digest: Digest,
     /// Whether the token was active before. Such a token is not part of a flood.
     was_active: bool,
+    /// Whether the question is new, but its caller is known. That is no flood either.
+    is_trusted: bool,
 }
 
+impl Miss {
+    pub(crate) const fn trusted_if(self, is_trusted: bool) -> Self {
+        Self { is_trusted, ..self }
+    }
+
+    const fn is_throttled(&self) -> bool {
+        !self.was_active && !self.is_trusted
+    }
+}
+
+const FAILED: Unavailable = Unavailable(reasons::INTROSPECTION_FAILED);
+
 impl Introspector {
-    /// Creates an introspector whose calls run on `runtime`.
-    pub fn new(settings: Settings, endpoint: impl Introspect + 'static, runtime: Handle) -> Self {
+    /// Creates an introspector whose calls run on `runtime`. Without `http`, all of them fail.
+    pub fn new(
+        settings: Settings,
+        target: Target,
+        http: Option<HttpFetcher>,
+        runtime: Handle,
+    ) -> Self {
+        let endpoint = http.map(|http| -> Box<dyn Introspect> {
+            match target {
+                Target::Issuer(issuer) => Box::new(Endpoint::new(issuer, http)),
+                Target::Service(service) => Box::new(Service::new(service, http)),
+            }
+        });
+        Self::with_endpoint(settings, endpoint, runtime)
+    }
+
+    fn with_endpoint(
+        settings: Settings,
+        endpoint: Option<Box<dyn Introspect>>,
+        runtime: Handle,
+    ) -> Self {
         let mut key = [0; 32];
         // Without random bytes, the digest is still one-way.
         let _ = getrandom::fill(&mut key);
         let tokens = usize::try_from(ACTIVE_BYTES_MAX / TOKEN_BYTES).unwrap_or(usize::MAX);
         Self {
-            endpoint: Box::new(endpoint),
+            endpoint,
+            log: CallLog::new(&settings.claims.name),
             key: hmac::Key::new(hmac::HMAC_SHA256, &key),
             active: Cache::with_weighter(tokens, ACTIVE_BYTES_MAX, Weight),
             refused: Cache::new(REFUSED_MAX),
@@ -132,7 +211,7 @@ impl Introspector {
 
     /// See [`Introspect::id`].
     pub(crate) fn endpoint_id(&self) -> u64 {
-        self.endpoint.id()
+        self.endpoint.as_ref().map_or(0, |endpoint| endpoint.id())
     }
 
     /// Whether a credential's form shows that it is somebody else's, so that the issuer must not
@@ -151,7 +230,7 @@ impl Introspector {
         self.lookup(self.digest(text), now)
     }
 
-    fn digest(&self, text: &str) -> Digest {
+    pub(crate) fn digest(&self, text: &str) -> Digest {
         let mut digest = Digest::default();
         digest.copy_from_slice(hmac::sign(&self.key, text.as_bytes()).as_ref());
         digest
@@ -163,7 +242,7 @@ impl Introspector {
             Some((until, token)) if instant < until && !token.has_expired(now) => Ok(Ok(Ok(token))),
             _ => match self.refused.get(&digest) {
                 Some((until, error)) if instant < until => Ok(Ok(Err(error))),
-                _ => Err(Miss { digest, was_active: active.is_some() }),
+                _ => Err(Miss { digest, was_active: active.is_some(), is_trusted: false }),
             },
         }
     }
@@ -176,10 +255,10 @@ impl Introspector {
         source: Option<IpAddr>,
         now: Wall,
     ) -> Outcome {
-        let call = {
+        let (call, is_shared) = {
             let mut pending = self.pending.lock();
             match (pending.get(&miss.digest), self.lookup(miss.digest, now)) {
-                (Some(call), _) => call.clone(),
+                (Some(call), _) => (call.clone(), true),
                 // A call has ended since the first lookup.
                 (None, Ok(outcome)) => return outcome,
                 (None, Err(_)) => {
@@ -187,24 +266,30 @@ impl Introspector {
                     if pending.len() >= PENDING_MAX && !miss.was_active {
                         return Err(Unavailable(reasons::INTROSPECTION_THROTTLED));
                     }
-                    let digest = miss.digest;
                     let task = Arc::clone(self).run(text.into(), miss, source);
                     let task = TaskTracker::new().spawn_on(task, &self.runtime);
-                    let failed = Err(Unavailable(reasons::INTROSPECTION_FAILED));
-                    let call = task.map(|ended| ended.unwrap_or(failed)).boxed().shared();
-                    pending.insert(digest, call.clone());
-                    call
+                    let call = task.map(|ended| ended.unwrap_or(Err(FAILED))).boxed().shared();
+                    pending.insert(miss.digest, call.clone());
+                    (call, false)
                 }
             }
         };
-        call.await
+        let outcome = call.await;
+        if !is_shared || !matches!(&outcome, Ok(Err(error)) if error.sets_cookie()) {
+            return outcome;
+        }
+        // Those cookies are for the request that has started the call.
+        let (this, text) = (Arc::clone(self), Box::<str>::from(text));
+        let task = async move { this.call_with_timeout(&text, &miss, source).await };
+        let task = AbortOnDropHandle::new(TaskTracker::new().spawn_on(task, &self.runtime));
+        task.await.unwrap_or(Err(FAILED))
     }
 
     fn admit(&self, miss: &Miss, source: Option<IpAddr>) -> Result<(), Unavailable> {
-        if miss.was_active || self.throttle.admits(source, clock::now()) {
+        if !miss.is_throttled() || self.throttle.admits(source, clock::now()) {
             return Ok(());
         }
-        endpoint::count_call(&self.settings.claims.name, "throttled");
+        self.log.count("throttled");
         Err(Unavailable(reasons::INTROSPECTION_THROTTLED))
     }
 
@@ -217,8 +302,8 @@ impl Introspector {
     async fn call_with_timeout(&self, text: &str, miss: &Miss, source: Option<IpAddr>) -> Outcome {
         let outcome = timeout(self.settings.timeout, self.call(text, miss, source)).await;
         outcome.unwrap_or_else(|_| {
-            self.endpoint.report_timeout();
-            Err(Unavailable(reasons::INTROSPECTION_FAILED))
+            self.log.report_failure(&CallError::Timeout);
+            Err(FAILED)
         })
     }
 
@@ -228,24 +313,41 @@ impl Introspector {
         // The calls before it may have spent the budget.
         self.admit(miss, source)?;
         // A revocation during the call may not show in its result.
-        let (started, Settings { claims, cache, .. }) = (clock::now(), &self.settings);
-        let body = self.endpoint.introspect(text).await;
-        let outcome = body.map(|body| ActiveToken::new(body, claims).map(Arc::new));
-        match &outcome {
-            Some(Ok(token)) => {
-                self.active.insert(miss.digest, (started + *cache, Arc::clone(token)));
+        let started = clock::now();
+        let endpoint = self.endpoint.as_ref().ok_or(FAILED)?;
+        let outcome = match endpoint.introspect(text, &self.settings.claims).await {
+            Ok(answer) => Ok(self.store(miss.digest, answer, started)),
+            Err(error) => {
+                self.log.report_failure(&error);
+                Err(FAILED)
             }
-            Some(Err(error)) => {
-                self.active.remove(&miss.digest);
-                let until = started + REFUSED_TTL_MAX.min(*cache);
-                self.refused.insert(miss.digest, (until, error.clone()));
-            }
-            None => {}
-        }
-        if !matches!(outcome, Some(Ok(_))) && !miss.was_active {
+        };
+        if !matches!(outcome, Ok(Ok(_))) && miss.is_throttled() {
             self.throttle.charge(source, clock::now());
         }
-        outcome.ok_or(Unavailable(reasons::INTROSPECTION_FAILED))
+        outcome
+    }
+
+    fn store(
+        &self,
+        digest: Digest,
+        answer: Answer,
+        started: Instant,
+    ) -> Result<Arc<ActiveToken>, CredentialError> {
+        let lifetime = self.settings.cache.min(answer.lifetime.unwrap_or(Duration::MAX));
+        let result = answer.result.map(Arc::new);
+        self.log.report_answer(!result.as_ref().is_err_and(CredentialError::is_inactive));
+        match &result {
+            Ok(token) => self.active.insert(digest, (started + lifetime, Arc::clone(token))),
+            Err(error) => {
+                self.active.remove(&digest);
+                if !error.sets_cookie() {
+                    let until = started + REFUSED_TTL_MAX.min(lifetime);
+                    self.refused.insert(digest, (until, error.clone()));
+                }
+            }
+        }
+        result
     }
 }
 

@@ -15,9 +15,9 @@ use tollgate_runtime::log_throttle::LogThrottle;
 
 use super::throttle::Throttle;
 use super::{Digest, Introspector, Miss, Settings, TOKEN_BYTES_MAX};
+use crate::TokenProof;
 use crate::events::{self, log};
 use crate::jwks::clock;
-use crate::{CredentialError, TokenProof, reasons};
 
 /// The shortest time between two calls for a token.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
@@ -144,10 +144,9 @@ impl Introspector {
             self.rechecks.states.remove(&digest);
             return false;
         }
-        let miss = Miss { digest, was_active: true };
+        let miss = Miss { digest, was_active: true, is_trusted: true };
         let outcome = Box::pin(self.call_with_timeout(&text, &miss, None)).await;
-        let inactive = CredentialError::Refused(reasons::INACTIVE_TOKEN);
-        let is_revoked = matches!(&outcome, Ok(Err(error)) if *error == inactive)
+        let is_revoked = matches!(&outcome, Ok(Err(error)) if error.is_inactive())
             && expiry.is_none_or(|expiry| clock::now() < expiry);
         if !is_known && matches!(outcome, Ok(Err(_))) {
             self.rechecks.throttle.charge(None, clock::now());

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use serde_json::Value;
 use tollgate_core::time::Wall;
 
+use super::Answer;
 use crate::jwt::{JwtError, RegisteredClaims, Revocations, Settings};
-use crate::{Claims, CredentialError, Identity, reasons};
+use crate::{Claims, CredentialError, Identity, Proof, reasons};
 
 /// A result's memory beside its claims: the identity, the key and the cache's slot.
 const ENTRY_BYTES: usize = 1_024;
@@ -25,11 +26,13 @@ const ACCESS_TYPES: [&str; 7] = [
     "urn:ietf:params:oauth:token-type:access_token",
 ];
 
-/// A token that its issuer calls active, and that is meant for this provider.
+/// A token that its issuer calls active, and that is meant for this provider; or a request that a
+/// service allows.
 #[derive(Debug)]
 pub(crate) struct ActiveToken {
     pub(crate) identity: Arc<Identity>,
-    pub(crate) registered: RegisteredClaims,
+    /// `None` for a service.
+    pub(crate) registered: Option<RegisteredClaims>,
     /// Approximate size in memory.
     pub(super) bytes: usize,
 }
@@ -53,12 +56,29 @@ impl ActiveToken {
             })?;
         let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
         identity.set_token_proof(&registered, settings.leeway);
+        let registered = Some(registered);
         Ok(Self { identity: Arc::new(identity), registered, bytes: bytes + ENTRY_BYTES })
+    }
+
+    /// The caller that a service has allowed. With neither a credential nor a name, it is anonymous.
+    pub(super) fn from_service(
+        claims: Claims,
+        bytes: usize,
+        has_credential: bool,
+        settings: &Settings,
+    ) -> Self {
+        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        if !has_credential && identity.user.is_none() && identity.client.is_none() {
+            identity.provider = Identity::anonymous(None).provider;
+            identity.is_anonymous = true;
+        }
+        identity.proof = Proof::of_service();
+        Self { identity: Arc::new(identity), registered: None, bytes: bytes + ENTRY_BYTES }
     }
 
     /// Whether `exp` has passed, so that only the issuer can say if the token still holds.
     pub(super) fn has_expired(&self, now: Wall) -> bool {
-        self.registered.validity.expires_at.is_some_and(|expiry| now >= expiry)
+        self.registered.as_ref().and_then(|it| it.validity.expires_at).is_some_and(|end| now >= end)
     }
 
     /// Checks what can change while the result is cached.
@@ -68,16 +88,24 @@ impl ActiveToken {
         revocations: &dyn Revocations,
         now: Wall,
     ) -> Result<(), JwtError> {
-        self.registered.validity.validate(now, settings)?;
+        if let Some(registered) = &self.registered {
+            registered.validity.validate(now, settings)?;
+        }
         if self.identity.has_revoked_token(revocations) { Err(JwtError::Revoked) } else { Ok(()) }
     }
 }
 
 /// The members of a response.
 #[derive(Debug, Default)]
-pub struct Response {
+pub(super) struct Response {
     pub(super) claims: Claims,
     pub(super) bytes: usize,
+}
+
+impl Response {
+    pub(super) fn into_answer(self, settings: &Settings) -> Answer {
+        Answer { result: ActiveToken::new(self, settings), lifetime: None }
+    }
 }
 
 /// Issuers also call ID tokens and refresh tokens active, which grant no access to an API.

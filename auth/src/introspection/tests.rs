@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::advance;
 
+use super::response::Response;
 use super::*;
 
 const NOW: Wall = Wall::from_nanos(1_000_000_000_000);
@@ -14,13 +15,22 @@ const NOW: Wall = Wall::from_nanos(1_000_000_000_000);
 struct FakeIssuer(Arc<AtomicU32>);
 
 impl Introspect for FakeIssuer {
-    fn introspect<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Option<Response>> {
+    fn introspect<'a>(
+        &'a self,
+        token: &'a str,
+        claims: &'a jwt::Settings,
+    ) -> BoxFuture<'a, Result<Answer, CallError>> {
         Box::pin(async move {
             self.0.fetch_add(1, Relaxed);
             tokio::task::yield_now().await;
             let members = json!({"active": token.starts_with("ok"), "aud": "api", "exp": 1_060});
-            (!token.starts_with("fail")).then(|| response(&members))
+            let answer = response(&members).into_answer(claims);
+            if token.starts_with("fail") { Err(CallError::Timeout) } else { Ok(answer) }
         })
+    }
+
+    fn id(&self) -> u64 {
+        0
     }
 }
 
@@ -48,10 +58,8 @@ fn introspector() -> (Arc<Introspector>, Arc<AtomicU32>) {
         inactive_interval: Duration::from_millis(100),
     };
     let calls = Arc::default();
-    (
-        Arc::new(Introspector::new(settings, FakeIssuer(Arc::clone(&calls)), Handle::current())),
-        calls,
-    )
+    let issuer = Box::new(FakeIssuer(Arc::clone(&calls)));
+    (Arc::new(Introspector::with_endpoint(settings, Some(issuer), Handle::current())), calls)
 }
 
 /// `active`, or the reason of the refusal.

@@ -50,6 +50,11 @@ impl Freshness {
         }
     }
 
+    /// The same as [`Self::remaining`] for a response that has just been made, by its server's clock.
+    pub(crate) fn stated(&self) -> Option<Duration> {
+        self.remaining(self.date.unwrap_or(SystemTime::UNIX_EPOCH))
+    }
+
     /// How long a response that arrived at `received` stays fresh; `None` if it does not say.
     pub(crate) fn remaining(&self, received: SystemTime) -> Option<Duration> {
         let date = self.date.unwrap_or(received);

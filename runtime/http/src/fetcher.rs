@@ -40,6 +40,9 @@ const HEDGE_DIVISOR: u32 = 4;
 /// Pooled connections: discovery and JWKS may be on two servers.
 const POOLED_MAX: usize = 2;
 
+const NOT_INTERNAL: &str =
+    "the host has only public addresses; use `https://`, or set `insecure_http: true`";
+
 /// Looks up the addresses of a host and port.
 pub(super) type Resolver =
     Box<dyn Fn(&str, u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> + Send + Sync>;
@@ -50,6 +53,7 @@ type Fetched = Result<Response<Bytes>, FetchError>;
 pub struct HttpFetcher {
     tls: Arc<ClientConfig>,
     policy: FetchPolicy,
+    is_internal: bool,
     resolver: Resolver,
     proxies: Proxies,
     hedge_delay: Duration,
@@ -85,6 +89,7 @@ impl HttpFetcher {
         Self {
             tls: Arc::new(tls),
             policy,
+            is_internal: false,
             resolver,
             proxies: Proxies::default(),
             hedge_delay: HEDGE_DELAY_MIN,
@@ -95,6 +100,11 @@ impl HttpFetcher {
     /// Sends requests through these proxies.
     pub fn with_proxies(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
+    }
+
+    /// Connects to no public address, for credentials that travel without TLS.
+    pub fn internal_only(self) -> Self {
+        Self { is_internal: true, ..self }
     }
 
     /// Adapts the wait for a pooled connection to the `timeout` that the caller applies to a fetch.
@@ -290,6 +300,10 @@ impl HttpFetcher {
         if addresses.is_empty() {
             return Err(FetchError::Dns(io::ErrorKind::NotFound.into()));
         }
+        if self.is_internal {
+            let internal = AddressPolicy::Only(|address| !is_public(address)).filter(addresses);
+            return internal.map_err(|_| FetchError::Url(NOT_INTERNAL));
+        }
         let policy = match self.policy.private_networks {
             true => AddressPolicy::Any,
             false => AddressPolicy::Only(is_public),
@@ -337,6 +351,17 @@ mod tests {
         tokio::select! {
             result = fetcher.call(&request, 9, 0) => assert_eq!(result.unwrap_err().name(), "http"),
             _ = server => panic!("the request was sent again"),
+        }
+    }
+
+    #[tokio::test]
+    async fn internal_fetcher_refuses_public_addresses() {
+        for (address, is_permitted) in [("10.0.0.1:80", true), ("1.2.3.4:80", false)] {
+            let policy = FetchPolicy { insecure_http: true, private_networks: true };
+            let resolver = resolve_to(address.parse().unwrap());
+            let fetcher = HttpFetcher::with_resolver(&client_config(None), policy, resolver);
+            let found = fetcher.internal_only().addresses("accounts", 80).await;
+            assert_eq!(found.is_ok(), is_permitted, "{address}");
         }
     }
 

@@ -127,7 +127,9 @@ impl Provider {
         match &self.kind {
             ProviderSettings::Token { settings, .. } => Some(settings),
             ProviderSettings::Introspection { issuer, .. } => Some(&issuer.settings.claims),
-            ProviderSettings::ApiKey { .. } | ProviderSettings::Certificate { .. } => None,
+            ProviderSettings::Http { .. }
+            | ProviderSettings::ApiKey { .. }
+            | ProviderSettings::Certificate { .. } => None,
         }
     }
 }
@@ -155,6 +157,15 @@ pub enum ProviderSettings {
         /// How the issuer is asked.
         issuer: Introspection,
     },
+    /// By asking the operator's own service.
+    Http {
+        /// What the service is sent.
+        service: introspection::ServiceSettings,
+        /// Whether upstreams get the credential, too.
+        is_forwarded: bool,
+        /// How the service is asked.
+        calls: Introspection,
+    },
     /// By API keys.
     ApiKey {
         /// The parts of a request that may hold the credential.
@@ -173,15 +184,17 @@ pub enum ProviderSettings {
     },
 }
 
-/// How an issuer is asked about its tokens.
+/// How an issuer or a service is asked.
 #[derive(Clone, Debug)]
 pub struct Introspection {
     /// Validation, caching and bounds.
     pub settings: introspection::Settings,
     /// The endpoint and our credentials for it.
-    pub endpoint: introspection::EndpointSettings,
+    pub endpoint: introspection::Target,
     /// Which networks and schemes calls may use.
     pub reach: jwks::FetchPolicy,
+    /// Whether calls go only to private addresses, and through no proxy.
+    pub is_internal: bool,
     /// The TLS settings that verify the server.
     pub tls: Arc<ClientConfig>,
     /// Changes with `tls`.
@@ -192,6 +205,7 @@ impl Introspection {
     /// Whether the results of one hold for the other.
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.settings, &self.endpoint) == (&other.settings, &other.endpoint)
+            && self.is_internal == other.is_internal
             && (self.reach, self.tls_fingerprint) == (other.reach, other.tls_fingerprint)
     }
 }

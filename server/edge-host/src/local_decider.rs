@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
@@ -268,10 +268,10 @@ pub(super) fn to_denied(
             denied.response.as_ref().and_then(|it| it.content_type.as_bytes().try_into().ok());
         let json = const { HeaderValue::from_static("application/json") };
         headers.insert(CONTENT_TYPE, own_type.unwrap_or(json));
-        let challenges =
-            denied.challenges.iter().filter_map(|it| HeaderValue::from_bytes(it.as_bytes()).ok());
-        for challenge in challenges {
-            headers.append(WWW_AUTHENTICATE, challenge);
+        for (name, value) in denied.headers() {
+            if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
+                headers.append(name, value);
+            }
         }
     }
     for (name, value) in more {

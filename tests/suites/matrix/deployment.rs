@@ -24,6 +24,7 @@ use tollgate_tests::upstream::Upstream;
 
 use super::ending::ModelServers;
 use super::scenario::{data_dir, merge, read};
+use crate::auth::session_service::SessionService;
 use crate::cluster::feature_levels::{NEW, wait_level};
 use crate::edge::standalone::StandaloneEdge;
 
@@ -67,6 +68,7 @@ pub(super) struct Deployment {
     pub(super) issuer: Issuer,
     pub(super) upstream: Upstream,
     pub(super) models: ModelServers,
+    _sessions: SessionService,
     turn: usize,
     /// Read once, because the harness finds them in logs that keep growing.
     route_addresses: Vec<SocketAddr>,
@@ -99,12 +101,16 @@ impl Deployment {
         merge(&mut config, &read(&data_dir().join("base.yaml"))?);
         config["upstreams"]["origin"] = json!({"endpoints": [upstream.address()]});
         let models = ModelServers::start(&mut config).await?;
+        let sessions = SessionService::start().await?;
         for provider in config["providers"].as_object_mut().context("no providers")?.values_mut() {
             if let Some(own) = provider.get_mut("jwt") {
                 let mut jwt =
                     json!({"issuer": ISSUER, "audiences": [AUDIENCE], "keys": {"file": keys}});
                 merge(&mut jwt, own);
                 *own = jwt;
+            }
+            if let Some(http) = provider.get_mut("http") {
+                http["url"] = json!(format!("http://{}/", sessions.address));
             }
         }
         let nodes = Nodes::start(kind, &render(&config)).await?;
@@ -114,6 +120,7 @@ impl Deployment {
             issuer,
             upstream,
             models,
+            _sessions: sessions,
             turn: 0,
             route_addresses: Vec::new(),
             api_addresses: nodes.addresses(),

@@ -30,7 +30,7 @@ pub(crate) enum Syntax {
 }
 
 /// The syntax of the values at and below a key path; `*` is any key or index.
-const SYNTAX_BY_PATH: [(&str, Syntax); 57] = [
+const SYNTAX_BY_PATH: [(&str, Syntax); 58] = [
     ("agent.nodes", Syntax::Expanded),
     ("agent.token", Syntax::Expanded),
     ("authorization.api_keys.peppers", Syntax::Expanded),
@@ -43,6 +43,7 @@ const SYNTAX_BY_PATH: [(&str, Syntax); 57] = [
     ("listeners.edge.additional_addresses.*.tls.acme.ca", Syntax::Plain),
     ("listeners.edge.additional_addresses.*.tls.acme.profile", Syntax::Plain),
     ("listeners.edge.additional_addresses.*.tls.acme", Syntax::Expanded),
+    ("providers.*.http.url", Syntax::Expanded),
     ("providers.*.introspection.audiences", Syntax::Expanded),
     ("providers.*.introspection.client", Syntax::Expanded),
     ("providers.*.introspection.issuer", Syntax::Expanded),

@@ -97,7 +97,7 @@ pub(crate) struct RawIntrospection {
     pub(crate) insecure_http: bool,
 }
 
-const fn invalid_rate() -> Rate {
+pub(super) const fn invalid_rate() -> Rate {
     Rate { hits: 50, per: Duration::from_secs(1) }
 }
 

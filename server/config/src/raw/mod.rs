@@ -14,6 +14,7 @@ mod cluster;
 mod compose;
 mod compression;
 mod edge;
+mod http_provider;
 mod introspection;
 mod jwks;
 pub(super) mod lengths;
@@ -60,6 +61,7 @@ pub(super) use self::compose::{
 };
 pub(super) use self::compression::{RawCompression, RawEncoding};
 pub(super) use self::edge::{HttpsPort, RawClientIpSource, RawEdgeAddress, RawEdgeListener};
+pub(super) use self::http_provider::{RawHttpProvider, RawServiceProtocol};
 pub(super) use self::introspection::{RawClientAuthMethod, RawIntrospection};
 pub(super) use self::jwks::RawKeys;
 pub(super) use self::limit::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::bounded::{DAY, HOUR, Millis, SECOND, millis};
-use super::{RawIntrospection, RawKeys};
+use super::{RawHttpProvider, RawIntrospection, RawKeys};
 use crate::macros::section;
 
 /// The most clock skew that a JWT provider may tolerate.
@@ -13,14 +13,14 @@ pub const LEEWAY_MAX: Duration = Duration::from_secs(10 * 60);
 
 pub(super) type Leeway = Millis<0, { millis(LEEWAY_MAX) }, { 30 * SECOND }>;
 
-/// An authentication provider. It has exactly one of `jwt`, `introspection`, `api_key` and
+/// An authentication provider. It has exactly one of `jwt`, `introspection`, `http`, `api_key` and
 /// `certificate`.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, schemars(inline, extend("oneOf" = [
     { "required": ["jwt"] }, { "required": ["api_key"] }, { "required": ["certificate"] },
-    { "required": ["introspection"] },
+    { "required": ["introspection"] }, { "required": ["http"] },
 ])))]
 pub(crate) struct RawProvider {
     /// Accepts JWTs from one issuer. Default: none.
@@ -33,6 +33,12 @@ pub(crate) struct RawProvider {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawIntrospection"))]
     pub(crate) introspection: Option<RawIntrospection>,
+    /// Asks your own session or policy service. Default: none.
+    ///
+    /// See `docs/identity.md#your-own-service`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "RawHttpProvider"))]
+    pub(crate) http: Option<RawHttpProvider>,
     /// Accepts API keys created or imported with `tollgate keys`. `{}` uses the defaults. Default:
     /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -123,6 +123,7 @@ fn example_lists_every_property_with_default() {
             ".route_defaults.error_format.",
             ".route_defaults.compression.",
             ".providers.*.introspection",
+            ".providers.*.http",
             ".routes.*.upstream.sticky_cookie.",
             ".routes.*.compose.requests.*.join.",
             ".routes.*.compose.requests.*.request_body.",

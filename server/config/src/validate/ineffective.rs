@@ -78,13 +78,15 @@ fn warn_of_decision_timeout(root: &Field<'_>, raw: &RawConfig) {
     let is_set = root.document().is_set(&["upstreams", name, "timeout"]);
     let Some(nodes) = raw.upstreams.get(name).filter(|_| is_set) else { return };
     let issuers = raw.providers.values().filter_map(|it| it.introspection.as_ref());
+    let services = raw.providers.values().filter_map(|it| it.http.as_ref());
     if let Some(longest) = issuers
         .map(|it| it.timeout.unchecked.0)
+        .chain(services.map(|it| it.timeout.unchecked.0))
         .max()
         .filter(|it| *it * 2 >= nodes.timeout.unchecked.0)
     {
         root.key("upstreams").key(name).key("timeout").warn(
-            format!("each of its two attempts ends before an introspection's `timeout` of {longest:?}"),
+            format!("each of its two attempts ends before a provider's `timeout` of {longest:?}"),
             "remove or raise this timeout, or lower that one; a slow issuer would look like a failed node",
         );
     }

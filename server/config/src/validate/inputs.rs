@@ -149,6 +149,12 @@ impl Inputs {
             if let Some(issuer) = &mut provider.introspection {
                 self.expand_introspection(&section.key(name).key("introspection"), issuer);
             }
+            if let Some(service) = &mut provider.http {
+                self.expand_or_stand_in(
+                    &section.key(name).key("http").key("url"),
+                    &mut service.url,
+                );
+            }
         }
         let section = root.key("routes");
         for (index, route) in raw.routes.iter_mut().enumerate() {

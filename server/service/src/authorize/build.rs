@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tollgate_auth::jwks::{KeyStore, log_skipped_key};
 use tollgate_auth::jwt::{self, RevocationKey, Revocations};
-use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, Provider, ProviderKind};
+use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, HttpProvider, Provider, ProviderKind};
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_config::stranded::Definitions;
@@ -104,6 +104,10 @@ fn provider(
                 introspector: sources.introspector(issuer),
                 revocations: Arc::clone(revoked),
             }
+        }
+        ProviderSettings::Http { service, is_forwarded, calls } => {
+            let (calls, revoked) = (sources.introspector(calls), Arc::clone(revoked));
+            ProviderKind::Http(HttpProvider::new(service.clone(), *is_forwarded, calls, revoked))
         }
         ProviderSettings::Token { locations: places, is_forwarded, settings, keys } => {
             let keys: Arc<dyn KeyStore> = match keys {

@@ -137,12 +137,11 @@ fn deny<'a>(
     } else {
         (Some(("content-type", denial.content_type().into())), denial.body())
     };
-    let challenges =
-        denial.challenges.iter().map(|value| ("www-authenticate", Cow::from(&**value)));
+    let own = denial.headers().map(|(name, value)| (name, Cow::from(value)));
     let described = formatted.into_iter().flat_map(|it| &it.headers);
     let described =
         described.map(|(name, it)| (name.as_str(), String::from_utf8_lossy(it.as_bytes())));
-    let headers = challenges.chain(format).chain(described).chain(limit_headers).collect();
+    let headers = own.chain(format).chain(described).chain(limit_headers).collect();
     HttpResponseView::Denied { code, message: kind.code(), status: denial.status(), headers, body }
 }
 

@@ -19,6 +19,10 @@ impl AuthzResult<'_> {
         if formats.is_empty() || request.context_value(EDGE_KEY).is_some() || is_grpc(request) {
             return None;
         }
+        // A redirect is no error.
+        if denial.status() < 400 {
+            return None;
+        }
         formats.render(&DeniedRequest {
             route: request.context_value(ROUTE_KEY),
             method: request.method,

@@ -11,7 +11,7 @@
 
 use std::net::IpAddr;
 
-use http::header::{CONTENT_TYPE, COOKIE, WWW_AUTHENTICATE};
+use http::header::{CONTENT_TYPE, COOKIE, LOCATION};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::reasons;
@@ -118,7 +118,11 @@ impl ProxyKind {
             Err(denied) => {
                 let explained = self.explain(request, denied);
                 let denied = explained.as_ref().unwrap_or(denied);
-                self.encode_denial(denied, result.format(request, denied))
+                let mut response = self.encode_denial(denied, result.format(request, denied));
+                if self == Self::Forward {
+                    resolve_location(&mut response, request);
+                }
+                response
             }
             Ok(allowed) => self.allow(request, allowed),
         };
@@ -185,9 +189,16 @@ impl ProxyKind {
         };
         let sent = if is_supported { status } else { StatusCode::FORBIDDEN };
         // With a longer header, nginx would return 500 instead.
-        let fits = |body: &str| self != Self::Nginx || body.len() <= CustomResponse::BODY_BYTES_MAX;
+        let custom = denied.response.as_deref();
+        let relayed = custom.iter().flat_map(|it| &it.headers).map(|(_, value)| value.len());
+        let room = CustomResponse::BODY_BYTES_MAX.saturating_sub(relayed.sum());
+        let fits = |body: &str| self != Self::Nginx || body.len() <= room;
+        let custom = custom.filter(|it| it.headers.is_empty() || fits(&it.body));
         let (headers, body) = match formatted {
             Some(FormattedDenial { headers, body }) if fits(&body) => (Some(headers), body),
+            _ if custom.is_none() && denied.response.is_some() => {
+                (None, denied.kind.body().to_owned())
+            }
             _ => (None, denied.body().into_owned()),
         };
         // nginx drops this response's body. A header cannot hold line breaks.
@@ -196,20 +207,32 @@ impl ProxyKind {
         let mut response = respond::json(sent, body);
         if let Some(headers) = headers {
             response.headers_mut().extend(headers);
-        } else if let Some(custom) = &denied.response {
+        } else if let Some(custom) = custom {
             response.headers_mut().remove(CONTENT_TYPE);
             add_header(&mut response, CONTENT_TYPE, &*custom.content_type);
         }
         if let Some(line) = line {
             add_header(&mut response, BODY, line.trim());
         }
-        for challenge in &denied.challenges {
-            add_header(&mut response, WWW_AUTHENTICATE, challenge.as_bytes());
+        for (name, value) in denied.headers() {
+            add_header(&mut response, name, value);
         }
         if self == Self::Nginx || !is_supported {
             response.headers_mut().insert(STATUS, HeaderValue::from(status.as_u16()));
         }
         response
+    }
+}
+
+/// Traefik would resolve a relative `Location` against Tollgate's own address.
+fn resolve_location(response: &mut FullResponse, request: &AuthRequest<'_>) {
+    let Some(location) = response.headers_mut().get_mut(LOCATION) else { return };
+    let path = location.to_str().ok().filter(|it| it.starts_with('/') && !it.starts_with("//"));
+    if let Some(path) = path
+        && matches!(request.scheme, "http" | "https")
+        && let Ok(absolute) = format!("{}://{}{path}", request.scheme, request.host).try_into()
+    {
+        *location = absolute;
     }
 }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tollgate_auth::Unavailable;
-use tollgate_auth::introspection::{Endpoint, Introspector};
+use tollgate_auth::introspection::Introspector;
 use tollgate_auth::jwks::{HttpFetcher, KeySet, KeyStore, Proxies, RemoteKeys};
 use tollgate_auth::jwt::TokenCache;
 use tollgate_config::authorization::{Introspection, RemoteJwks};
@@ -172,14 +172,16 @@ impl SharedAuthState {
         all.retain(|(_, introspector)| introspector.strong_count() > 0);
         let mut same = all.iter().filter(|(earlier, _)| earlier.is_same(config));
         same.find_map(|(_, introspector)| introspector.upgrade()).unwrap_or_else(|| {
-            let http = HttpFetcher::new(&config.tls, config.reach)
-                .with_proxies(self.proxies.clone())
-                .with_timeout(config.settings.timeout);
-            let endpoint = Endpoint::new(config.endpoint.clone(), http);
-            let endpoint = self.is_fetching.then_some(endpoint);
+            let http =
+                HttpFetcher::new(&config.tls, config.reach).with_timeout(config.settings.timeout);
+            let http = match config.is_internal {
+                true => http.internal_only(),
+                false => http.with_proxies(self.proxies.clone()),
+            };
             let new = Arc::new(Introspector::new(
                 config.settings.clone(),
-                endpoint,
+                config.endpoint.clone(),
+                self.is_fetching.then_some(http),
                 self.runtime.clone(),
             ));
             all.push((config.clone(), Arc::downgrade(&new)));

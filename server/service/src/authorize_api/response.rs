@@ -142,7 +142,7 @@ fn deny(request: &AuthRequest<'_>, result: &AuthzResult<'_>, denial: &Denial) ->
         }
         None => (vec![header("content-type", denial.content_type())], denial.body().into_owned()),
     };
-    headers.extend(denial.challenges.iter().map(|it| header("www-authenticate", &**it)));
+    headers.extend(denial.headers().map(|(name, value)| header(name, value)));
     HttpResponse { status: denial.status().into(), headers, body }
 }
 

@@ -44,7 +44,7 @@ declare_metrics! {
         reason: "`malformed`, `type`, `curve`, `purpose`, `algorithm`, `weak`, `symmetric`, \
             `exposed`",
     };
-    /// Calls to a provider's introspection endpoint, and calls that were withheld.
+    /// Calls of an `introspection` or `http` provider, and calls that were withheld.
     INTROSPECTIONS: Counter = "tollgate_auth_introspections_total" {
         provider: "",
         result: "`active`, `inactive`, `throttled`, `client` (credentials refused), `response` \

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tollgate_auth::{CredentialSource, Requirement};
 
+use super::limit_sources::credential_sources;
 use crate::authorization::{Provider, ProviderSettings};
 
 const BEARER: &str = "Bearer";
@@ -19,12 +20,14 @@ pub(super) fn challenges(requirement: &Requirement, all: &[Provider]) -> Box<[Co
                 registered.push(BEARER.into());
             }
             ProviderSettings::Certificate { .. } => others.push("ClientCertificate".into()),
-            ProviderSettings::ApiKey { locations, .. } => {
-                for location in locations {
+            ProviderSettings::ApiKey { .. } | ProviderSettings::Http { .. } => {
+                let is_key = matches!(provider.kind, ProviderSettings::ApiKey { .. });
+                let name = if is_key { "ApiKey" } else { "Session" };
+                for location in credential_sources(provider) {
                     match location {
                         _ if location.has_scheme("Basic") => registered.push(BASIC.into()),
                         _ if location.has_scheme(BEARER) => registered.push(BEARER.into()),
-                        other => others.push(api_key(other).into()),
+                        other => others.push(unregistered(name, other).into()),
                     }
                 }
             }
@@ -37,13 +40,13 @@ pub(super) fn challenges(requirement: &Requirement, all: &[Provider]) -> Box<[Co
     if registered.is_empty() { others.into() } else { registered.into() }
 }
 
-fn api_key(location: &CredentialSource) -> String {
+fn unregistered(kind: &str, location: &CredentialSource) -> String {
     match location {
         CredentialSource::Header { scheme: Some(scheme), .. } if crate::is_header_name(scheme) => {
             scheme.to_string()
         }
-        CredentialSource::Header { name, .. } => format!(r#"ApiKey header="{name}""#),
-        CredentialSource::Query(name) => format!(r#"ApiKey query="{name}""#),
-        CredentialSource::Cookie(name) => format!(r#"ApiKey cookie="{name}""#),
+        CredentialSource::Header { name, .. } => format!(r#"{kind} header="{name}""#),
+        CredentialSource::Query(name) => format!(r#"{kind} query="{name}""#),
+        CredentialSource::Cookie(name) => format!(r#"{kind} cookie="{name}""#),
     }
 }

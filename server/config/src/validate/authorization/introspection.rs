@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
+use rustls::ClientConfig;
 use tollgate_auth::Requirement;
-use tollgate_auth::introspection::{ClientAuth, ClientSecret, EndpointSettings, Settings};
+use tollgate_auth::introspection::{ClientAuth, ClientSecret, EndpointSettings, Settings, Target};
 use tollgate_auth::jwks::FetchPolicy;
 use tollgate_auth::jwt;
 use tollgate_listen::tls::ClientTls;
@@ -14,6 +15,7 @@ use super::jwt::{claim_mapping, claim_paths, credential_sources, token_names};
 use super::{Field, Inputs};
 use crate::Component;
 use crate::authorization::{Introspection, Provider, ProviderSettings};
+use crate::quantity::Rate;
 use crate::raw::lengths::PROVIDER_LIST_MAX;
 use crate::raw::{RawClientAuthMethod, RawIntrospection, RawTokenBinding};
 use crate::validate::secret::check_reference;
@@ -25,12 +27,6 @@ pub(super) fn validate(
     inputs: &mut Inputs,
 ) -> Option<ProviderSettings> {
     let calls_max = field.key("max_requests").integer(raw.max_requests);
-    let rate = raw.invalid_token_rate;
-    let hits = u32::try_from(rate.hits).unwrap_or(u32::MAX);
-    if hits == 0 || rate.per > Duration::from_secs(60) {
-        let message = format!("`invalid_token_rate` must be at least 1/m, found `{rate}`");
-        field.key("invalid_token_rate").reject(message, "write a rate such as `50/s`");
-    }
     let prefixes = field.key("prefixes");
     prefixes.check_len(raw.prefixes.len(), PROVIDER_LIST_MAX);
     let non_empty = |text: &str| (!text.is_empty()).then(|| text.into());
@@ -40,7 +36,7 @@ pub(super) fn validate(
         cache: field.key("cache").duration(raw.cache),
         timeout: field.key("timeout").duration(raw.timeout),
         calls_max,
-        inactive_interval: rate.per / hits.max(1),
+        inactive_interval: inactive_interval(field, raw.invalid_token_rate),
     };
     let reach =
         FetchPolicy { insecure_http: raw.insecure_http, private_networks: raw.private_networks };
@@ -62,12 +58,8 @@ pub(super) fn validate(
             .key("id")
             .error_if_decoded("`id` is empty: expected Tollgate's client ID at the issuer");
     }
-    let ca = (!raw.ca.is_empty()).then(|| inputs.base_dir.join(&raw.ca));
-    let files = ClientTls { identity: None, roots: ca };
-    inputs.key_files.extend(files.files().cloned());
-    let tls = field.key("ca").check(files.load())?;
+    let (tls, tls_fingerprint) = load_roots(field, &raw.ca, inputs)?;
     let endpoint = EndpointSettings {
-        provider: name.into(),
         issuer: raw.issuer.as_str().into(),
         url: Some(url?).filter(|_| !raw.url.is_empty()),
         client_id: raw.client.id.as_str().into(),
@@ -78,9 +70,33 @@ pub(super) fn validate(
         },
         pooled_max: calls_max,
     };
+    let endpoint = Target::Issuer(endpoint);
     let issuer =
-        Introspection { settings, endpoint, reach, tls, tls_fingerprint: files.fingerprint() };
+        Introspection { settings, endpoint, reach, is_internal: false, tls, tls_fingerprint };
     Some(ProviderSettings::Introspection { locations, is_forwarded: raw.forward, issuer })
+}
+
+/// The time that each call without a valid token takes from `invalid_token_rate`.
+pub(super) fn inactive_interval(field: &Field<'_>, rate: Rate) -> Duration {
+    let hits = u32::try_from(rate.hits).unwrap_or(u32::MAX);
+    if hits == 0 || rate.per > Duration::from_secs(60) {
+        let message = format!("`invalid_token_rate` must be at least 1/m, found `{rate}`");
+        field.key("invalid_token_rate").reject(message, "write a rate such as `50/s`");
+    }
+    rate.per / hits.max(1)
+}
+
+/// The TLS settings for a provider's `ca`, and their fingerprint.
+pub(super) fn load_roots(
+    field: &Field<'_>,
+    ca: &str,
+    inputs: &mut Inputs,
+) -> Option<(Arc<ClientConfig>, u64)> {
+    let ca = (!ca.is_empty()).then(|| inputs.base_dir.join(ca));
+    let files = ClientTls { identity: None, roots: ca };
+    inputs.key_files.extend(files.files().cloned());
+    let tls = field.key("ca").check(files.load())?;
+    Some((tls, files.fingerprint()))
 }
 
 /// The checks and the claim mapping for an introspection response.
@@ -139,13 +155,16 @@ fn permitted_url(field: &Field<'_>, text: &str, reach: FetchPolicy) -> Option<Ur
     Some(url)
 }
 
-/// Refuses a requirement in which one token could go to two issuers.
+/// Refuses a requirement in which one token could go to two issuers or services.
 pub(super) fn refuse_shared_tokens(field: &Field<'_>, requirement: &Requirement, all: &[Provider]) {
     let used = requirement.providers().into_iter().filter_map(|index| all.get(index));
     let issuers: Vec<_> = used
         .filter_map(|provider| match &provider.kind {
             ProviderSettings::Introspection { locations, issuer, .. } => {
                 Some((&provider.name, locations, &issuer.settings.prefixes))
+            }
+            ProviderSettings::Http { service, calls, .. } => {
+                Some((&provider.name, &service.sources, &calls.settings.prefixes))
             }
             _ => None,
         })
@@ -164,7 +183,8 @@ pub(super) fn refuse_shared_tokens(field: &Field<'_>, requirement: &Requirement,
         if let Some((other, ..)) = shared {
             return field.reject(
                 format!("one token would go to the issuers of both `{other}` and `{name}`"),
-                "give both providers `prefixes` that do not overlap, or different `from` locations",
+                "give the providers different `from` locations, or two issuers `prefixes` that do \
+                 not overlap",
             );
         }
     }

@@ -8,7 +8,7 @@ use tollgate_auth::jwt::{ClaimMapping, Settings, is_guid};
 use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_stray_bracket};
 
 use super::jwks::{KeyOwner, key_source};
-use super::{Field, Inputs, RESERVED_NAMES, certificate, check_name, introspection};
+use super::{Field, Inputs, RESERVED_NAMES, certificate, check_name, http_provider, introspection};
 use crate::authorization::{KeySource, Provider, ProviderSettings};
 use crate::raw::lengths::{ID_PREFIX_BYTES_MAX, PROVIDER_LIST_MAX, PROVIDERS_MAX, TENANTS_MAX};
 use crate::raw::{self, RawCredentialSource, RawJwt, RawTokenBinding};
@@ -38,39 +38,46 @@ pub(super) fn providers(
             );
         }
         check_name(&field, name);
-        let by = match (&one.jwt, &one.api_key, &one.certificate, &one.introspection) {
-            (Some(jwt), None, None, None) => jwt_provider(&field.key("jwt"), name, jwt, inputs),
-            (None, Some(raw), None, None) => Some(ProviderSettings::ApiKey {
+        let methods = [
+            one.jwt.is_some(),
+            one.introspection.is_some(),
+            one.http.is_some(),
+            one.api_key.is_some(),
+            one.certificate.is_some(),
+        ];
+        let by = if methods.iter().filter(|is_set| **is_set).count() > 1 {
+            field.reject_if_decoded(
+                "a provider must have only one of `jwt`, `introspection`, `http`, `api_key` and \
+                 `certificate`",
+                "define one provider for each, and combine them with `requirements: {NAME: \
+                 {any: [A, B]}}`",
+            );
+            None
+        } else if let Some(jwt) = &one.jwt {
+            jwt_provider(&field.key("jwt"), name, jwt, inputs)
+        } else if let Some(raw) = &one.introspection {
+            introspection::validate(&field.key("introspection"), name, raw, inputs)
+        } else if let Some(raw) = &one.http {
+            http_provider::validate(&field.key("http"), name, raw, inputs)
+        } else if let Some(raw) = &one.api_key {
+            Some(ProviderSettings::ApiKey {
                 locations: credential_sources(&field.key("api_key").key("from"), &raw.from),
                 is_forwarded: raw.forward,
                 settings: ApiKeySettings { provider: name.as_str().into(), ..api_keys.clone() },
-            }),
-            (None, None, Some(certificate), None) => {
-                certificate::validate(&field.key("certificate"), name, certificate)
-            }
-            (None, None, None, Some(raw)) => {
-                introspection::validate(&field.key("introspection"), name, raw, inputs)
-            }
-            (None, None, None, None) => {
-                field.reject_if_decoded(
-                    format!("provider `{}` has no authentication method", excerpt(name)),
-                    "set `jwt`, `introspection`, `api_key` or `certificate` to a mapping, such as \
-                     `api_key: {}`",
-                );
-                None
-            }
-            _ => {
-                field.reject_if_decoded(
-                    "a provider must have only one of `jwt`, `introspection`, `api_key` and \
-                     `certificate`",
-                    "define one provider for each, and combine them with `requirements: {NAME: \
-                     {any: [A, B]}}`",
-                );
-                None
-            }
+            })
+        } else if let Some(raw) = &one.certificate {
+            certificate::validate(&field.key("certificate"), name, raw)
+        } else {
+            field.reject_if_decoded(
+                format!("provider `{}` has no authentication method", excerpt(name)),
+                "set `jwt`, `introspection`, `http`, `api_key` or `certificate` to a mapping, such \
+                 as `api_key: {}`",
+            );
+            None
         };
         providers.extend(by.map(|by| Provider { name: name.as_str().into(), kind: by }));
     }
+    http_provider::refuse_sent_credentials(&section, &providers);
     providers
 }
 
@@ -327,7 +334,7 @@ pub(super) fn credential_sources(
 }
 
 /// Whether this is a cookie or parameter name that needs no escaping.
-fn is_token(name: &str) -> bool {
+pub(super) fn is_token(name: &str) -> bool {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     (1..=PROVIDER_LIST_MAX).contains(&name.len()) && name.bytes().all(is_valid)
 }

@@ -147,6 +147,7 @@ pub(super) fn credential_sources(provider: &Provider) -> &[CredentialSource] {
         ProviderSettings::Token { locations, .. }
         | ProviderSettings::Introspection { locations, .. }
         | ProviderSettings::ApiKey { locations, .. } => locations,
+        ProviderSettings::Http { service, .. } => &service.sources,
         ProviderSettings::Certificate { .. } => &[],
     }
 }

@@ -107,7 +107,10 @@ pub(super) fn warn_of_absent_values(
                 ("the route accepts no API keys", "count by `client` or `user`")
             }
             LimitAttribute::Value(source) => match &source.location {
-                Location::Claim(_) if providers.iter().all(|it| it.claims().is_none()) => {
+                Location::Claim(_)
+                    if providers.iter().all(|it| it.claims().is_none())
+                        && !has(|kind| matches!(kind, ProviderSettings::Http { .. })) =>
+                {
                     ("the route accepts no JWTs", "count by `client`, or change the route's `auth`")
                 }
                 Location::Capture { name, patterns }

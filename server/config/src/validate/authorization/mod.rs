@@ -5,6 +5,7 @@ mod certificate;
 mod challenges;
 mod expressions;
 mod former_names;
+mod http_provider;
 mod introspection;
 mod jwks;
 mod jwt;
@@ -174,6 +175,8 @@ fn revoked(root: &Field<'_>, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
     revoked
 }
 
+#[cfg(test)]
+mod http_provider_tests;
 #[cfg(test)]
 mod limit_tests;
 #[cfg(test)]

@@ -36,6 +36,12 @@ pub(super) fn collect(
     for name in raw.routes.iter().flat_map(|route| route.matches.headers.keys()) {
         protected.add_judged(name);
     }
+    let services = raw.providers.values().filter_map(|provider| provider.http.as_ref());
+    for part in services.flat_map(|service| service.send.iter().flatten()) {
+        if let Some(name) = part.strip_prefix("header:") {
+            protected.add_judged(name);
+        }
+    }
     expressions.protect_headers(&mut protected);
     protected
 }

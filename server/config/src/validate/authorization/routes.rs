@@ -13,6 +13,7 @@ use tollgate_core::route::{
 
 use super::challenges::challenges;
 use super::expressions::Expressions;
+use super::http_provider::sent_parts;
 use super::jwt::check_claim_path;
 use super::limit_sources::credential_sources;
 use super::overlaps::edge_guards;
@@ -88,6 +89,7 @@ pub(super) fn validate(
         let rule = Arc::new(Rule {
             id: route.id.as_str().into(),
             allow_from,
+            sent: sent_parts(&access, providers),
             access,
             metadata_url: metadata_url(&field.key("resource"), &route.resource),
             scopes: route.scopes.iter().map(|scope| scope.as_str().into()).collect(),

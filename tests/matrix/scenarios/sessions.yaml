@@ -1,0 +1,27 @@
+# An `http` provider's caller has limits and a tier, and the service's refusals reach the client.
+needs: routes
+config:
+  providers:
+    sessions: {http: {from: [{cookie: sid}], claims: {user: [id, "header:x-user"], tier: plan}}}
+  limits:
+    of-sessions: {by: [user], limit: 1, window: 365d}
+  tiers:
+    pro: {of-sessions: 2}
+  routes:
+    session: {auth: sessions, limits: [of-sessions]}
+    session-formatted: {auth: sessions, error_format: {body: '{"code": "{status}"}'}}
+steps:
+  - {request: /session, headers: {cookie: sid=ann}, times: 2, expect: {status: 200, upstream: {x-user-id: ann, x-client-tier: pro}}}
+  - {request: /session, headers: {cookie: sid=ann}, expect: {status: 429}}
+  - {request: /session, headers: {cookie: sid=bob}, expect: {status: 200, upstream: {x-user-id: bob}}}
+  - {request: /session, headers: {cookie: sid=bob}, expect: {status: 429}}
+  - request: "${it}"
+    each: [/session, /session-formatted]
+    expect: {status: 302, reason: nothing_shown, location: "*/login", set-cookie: "*state=", cache-control: no-store, www-authenticate: null}
+  - request: /session
+    headers: {cookie: sid=stale}
+    expect: {status: 401, reason: service_unauthenticated, www-authenticate: Login, body: log in again}
+  - request: /session
+    headers: {cookie: sid=banned}
+    expect: {status: 403, reason: service_forbidden, content-type: text/html, body: <p>banned</p>}
+  - {request: /session, headers: {cookie: "sid=${it}"}, each: [broken, page], expect: {status: 503, reason: introspection_failed}}
