@@ -88,9 +88,12 @@ pub(crate) fn with_tollgate(
 }
 
 fn arguments(dir: &TempDir, bootstrap: &Value) -> anyhow::Result<Vec<String>> {
-    let file = file(dir, "envoy.json", &bootstrap.to_string())?;
+    Ok(arguments_for(&file(dir, "envoy.json", &bootstrap.to_string())?))
+}
+
+pub(super) fn arguments_for(file: &str) -> Vec<String> {
     let more = ["--concurrency", "1", "--use-dynamic-base-id", "--log-level", "error"];
-    Ok(["-c", &file].into_iter().chain(more).map(str::to_owned).collect())
+    ["-c", file].into_iter().chain(more).map(str::to_owned).collect()
 }
 
 fn socket(at: SocketAddr) -> Value {

@@ -20,6 +20,7 @@ mod nodes;
 pub(crate) mod origin;
 mod other_proxies;
 mod paired;
+mod recipes;
 mod servers;
 
 use std::num::NonZeroU32;
@@ -57,6 +58,9 @@ pub(crate) struct Arguments {
     /// Compares routes whose mirror is dead, slow or healthy with a route that has none.
     #[arg(long, conflicts_with_all = ["against", "holds"])]
     mirror: bool,
+    /// Compares the recipes for slots and budgets behind Envoy: ext_proc, and the Lua script.
+    #[arg(long, conflicts_with_all = ["against", "holds", "mirror"])]
+    envoy: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -84,6 +88,9 @@ pub(crate) struct Options {
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
     if arguments.holds {
         return holds::measure(&arguments.options, report).await;
+    }
+    if arguments.envoy {
+        return recipes::measure(&arguments.options, report).await;
     }
     if arguments.mirror {
         return mirror::measure(&arguments.options, report).await;

@@ -7,11 +7,9 @@ use std::time::Duration;
 
 use http::header::CONTENT_TYPE;
 use http_body::Body as _;
-use tokio::time::sleep;
 use tollgate_runtime::boxed::out_of_line;
 
 use crate::body_reader::{BodyReader, BodyReading, RequestBody};
-use crate::codes;
 use crate::decide::{AdmissionState, Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
@@ -68,7 +66,7 @@ impl<D: Decide> Edge<D> {
             (Some(meter), Action::Forward(forward))
                 if meter.usage_format().is_some() && forward.transform.is_none() =>
             {
-                out_of_line(|| self.read_prompt(forward, true, parts, exchange)).await?;
+                out_of_line(|| self.read_prompt(forward, parts, exchange)).await?;
             }
             (None, _) | (_, Action::Forward(_)) => {}
             (Some(meter), _) => meter.start_local(),
@@ -83,22 +81,12 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
-        let (due, conn) = (sleep(delay), exchange.conn);
-        let is_late = {
-            let due = due.deadline();
-            // The request needs the other half.
-            move || sleep(conn.drain_timeout / 2).deadline() < due
-        };
-        let too_late = async {
-            conn.draining.started().await;
-            if !is_late() {
-                pending::<()>().await;
-            }
-        };
+        let conn = exchange.conn;
         tokio::select! {
             biased;
-            () = due => Ok(()),
-            () = too_late => Err(shutting_down()),
+            is_due = conn.draining.delay(delay, conn.drain_timeout) => {
+                is_due.then_some(()).ok_or_else(EdgeError::shutting_down)
+            }
             error = self.read_ahead(ctx, parts, exchange) => Err(error),
         }
     }
@@ -151,9 +139,4 @@ impl<D: Decide> Edge<D> {
         parts.edited = Some(Upload::from_bytes(buffered.into()));
         Ok(reading)
     }
-}
-
-fn shutting_down() -> EdgeError {
-    let message = "the gateway is shutting down; retry later";
-    EdgeError { retry_after: Some(1), ..EdgeError::new(codes::SHUTTING_DOWN, message) }
 }

@@ -10,7 +10,7 @@ use crate::grpc::{GRPC, GRPC_MESSAGE, GRPC_STATUS};
 
 /// An error that the edge answers with a local reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EdgeError {
+pub struct EdgeError {
     pub(crate) status: StatusCode,
     /// A word for programs.
     pub(crate) reason: &'static str,
@@ -39,6 +39,27 @@ impl EdgeError {
         Self::new(code, framing_message(code))
     }
 
+    /// The error for a request that cannot finish within the drain time.
+    pub fn shutting_down() -> Self {
+        let message = "the gateway is shutting down; retry later";
+        Self { retry_after: Some(1), ..Self::new(codes::SHUTTING_DOWN, message) }
+    }
+
+    /// The error for a request whose body has not arrived in time.
+    pub fn request_timeout() -> Self {
+        Self::framing(codes::REQUEST_TIMEOUT)
+    }
+
+    /// The error for a body that its proxy cannot forward once it is read.
+    pub const fn unreadable_trailers() -> Self {
+        Self::new(codes::BODY, "this route cannot read a body with trailers")
+    }
+
+    /// The reason code.
+    pub const fn reason(&self) -> &'static str {
+        self.reason
+    }
+
     pub(crate) fn headers_mut(&mut self) -> &mut HeaderMap {
         self.headers.get_or_insert_default()
     }
@@ -53,7 +74,8 @@ impl EdgeError {
         response
     }
 
-    pub(crate) fn to_response(&self) -> Response<Bytes> {
+    /// The response for a client of HTTP.
+    pub fn to_response(&self) -> Response<Bytes> {
         self.to_leg_response(None)
     }
 

@@ -50,6 +50,7 @@ mod mirror;
 mod origin;
 mod parameter_name;
 mod preflight;
+mod prompt_reader;
 mod protocol;
 mod proxies;
 mod recheck;
@@ -84,6 +85,7 @@ pub use self::access_record::{
 };
 pub use self::acme_challenge::AcmeChallenges;
 pub use self::body_reader::{BodyReader, BodyReading, RequestBody};
+pub use self::buffer::{BufferBudget, BufferError, BufferedBody, READ_TIMEOUT};
 pub use self::cache_policy::CachePolicy;
 pub use self::client::{CertificateHosts, Downstream, HttpsRedirect};
 pub use self::compose::{LEGS_MAX, Preview};
@@ -93,13 +95,15 @@ pub use self::cors::Cors;
 pub use self::decide::{AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict};
 pub use self::denial_formats::{DenialFormats, DeniedRequest, FormattedDenial};
 pub use self::exchange::Edge;
+pub use self::failure::EdgeError;
 pub use self::framing::{Http2Body, MergingStream, OpenBodies, ReadTimeouts, RefusedHead};
 pub use self::headers::edits::HeaderEdits;
 pub use self::headers::forwarded::parse_address;
 pub use self::headers::protected::ProtectedHeaders;
 pub use self::leg_template::{LegTarget, LegTargetError};
-pub use self::meter::Completion;
+pub use self::meter::{Completion, Meter};
 pub use self::origin::Origin;
+pub use self::prompt_reader::PromptReader;
 pub use self::protocol::Protocol;
 pub use self::proxies::{ClientFrom, TrustedProxies};
 pub use self::recheck::{RECHECK_INTERVAL, RECHECKS_MAX};
@@ -119,7 +123,9 @@ pub use self::template::{HeaderTemplate, JsonTemplate, Scope, TemplateError, Tex
 pub use self::traffic_split::{
     Directive, EdgeRollout, Sender, SplitMode, Sticky, VersionChoice, Versions,
 };
-pub use self::transform::{BodyEdits, ErrorFormat, QueryEdits, StatusMap, Transform};
+pub use self::transform::{
+    BodyEdits, ErrorFormat, QueryEdits, StatusMap, Transform, strip_body_headers,
+};
 pub use self::upstream::{
     Balance, Decoded, EndpointHandle, EndpointStatus, HealthCheck, HealthCheckKind,
     ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,

@@ -44,7 +44,7 @@ pub trait Completion {
 }
 
 /// A running request's holds, and what is known of its response.
-pub(crate) struct Meter {
+pub struct Meter {
     selection: Option<Arc<ResponseSelection>>,
     /// Whether any attempt has had a connection.
     pub(crate) was_connected: Cell<bool>,
@@ -99,8 +99,13 @@ impl Meter {
         }
     }
 
+    /// A meter for another proxy's request, which its owner settles by [`Self::summary`].
+    pub fn detached(selection: Option<Arc<ResponseSelection>>) -> Self {
+        Self { selection, was_connected: Cell::new(true), state: RefCell::default() }
+    }
+
     /// The API whose usage a cost reads.
-    pub(crate) fn usage_format(&self) -> Option<UsageFormat> {
+    pub fn usage_format(&self) -> Option<UsageFormat> {
         self.selection.as_ref()?.usage
     }
 
@@ -133,7 +138,7 @@ impl Meter {
 
     /// Notes that the request leaves for its upstream, and asks for a body that can be scanned.
     #[inline]
-    pub(crate) fn start(
+    pub fn start(
         &self,
         headers: &mut HeaderMap,
         owns_connection: bool,
@@ -154,7 +159,7 @@ impl Meter {
     }
 
     /// Notes that no upstream has responded. `status` is the edge's, unless the caller is at fault.
-    pub(crate) fn fail(&self, reached_upstream: bool, status: Option<StatusCode>) {
+    pub fn fail(&self, reached_upstream: bool, status: Option<StatusCode>) {
         let mut state = self.state.borrow_mut();
         state.response.reached_upstream = reached_upstream;
         state.failure_status = status;
@@ -165,13 +170,8 @@ impl Meter {
         self.state.borrow_mut().response.has_failed = true;
     }
 
-    /// Reads the response's head, and returns whether its body must pass through [`Self::poll`].
-    pub(crate) fn read_head(
-        &self,
-        status: StatusCode,
-        headers: &mut HeaderMap,
-        is_end: bool,
-    ) -> bool {
+    /// Reads the response's head, and returns whether its body must pass through this meter.
+    pub fn read_head(&self, status: StatusCode, headers: &mut HeaderMap, is_end: bool) -> bool {
         let state = &mut *self.state.borrow_mut();
         (state.response.status, state.response.is_complete) = (Some(status.as_u16()), is_end);
         let Some(selection) = &self.selection else { return false };
@@ -197,7 +197,7 @@ impl Meter {
     }
 
     /// Whether the body's length and end may differ from the upstream's.
-    pub(crate) fn edits_body(&self) -> bool {
+    pub fn edits_body(&self) -> bool {
         self.state.borrow().scanner.as_ref().is_some_and(|scanner| scanner.may_edit())
     }
 
@@ -206,37 +206,55 @@ impl Meter {
     where
         B: Body<Data = Bytes, Error = BodyError> + Unpin,
     {
-        let State { response, scanner, end, .. } = &mut *self.state.borrow_mut();
-        if let Some(end) = end.take() {
+        if let Some(end) = self.state.borrow_mut().end.take() {
             return Poll::Ready(*end);
         }
         let mut polled = ready!(Pin::new(&mut *body).poll_frame(cx));
         if let Some(Ok(frame)) = &mut polled
             && let Some(data) = frame.data_mut()
         {
-            if !data.is_empty() {
-                response.output = Output::Opaque;
-            }
-            if let Some(scanner) = scanner {
-                *data = scanner.scan(std::mem::take(data));
-            }
             // A reader that knows the length does not wait for the end.
-            response.is_complete = body.is_end_stream() || body.size_hint().exact() == Some(0);
+            let is_last = body.is_end_stream() || body.size_hint().exact() == Some(0);
+            *data = self.read_data(std::mem::take(data), is_last);
             return Poll::Ready(polled);
         }
-        response.is_complete = !matches!(polled, Some(Err(_)));
-        let trailers = polled.iter().flatten().find_map(Frame::trailers_ref);
-        // A client whose own body fails has left.
-        let is_broken = matches!(&polled, Some(Err(error)) if !error.is::<UploadError>());
-        response.has_failed |= is_broken || trailers.and_then(grpc_status) > Some(0);
+        let rest = self.read_end(polled.iter().flatten().find_map(Frame::trailers_ref));
+        let State { response, end, .. } = &mut *self.state.borrow_mut();
+        if let Some(Err(error)) = &polled {
+            response.is_complete = false;
+            // A client whose own body fails has left.
+            response.has_failed |= !error.is::<UploadError>();
+        }
+        if rest.is_empty() {
+            return Poll::Ready(polled);
+        }
+        *end = Some(Box::new(polled));
+        Poll::Ready(Some(Ok(Frame::data(rest))))
+    }
+
+    /// Reads a piece of the upstream's body, and returns the bytes to forward.
+    #[inline]
+    pub fn read_data(&self, data: Bytes, is_last: bool) -> Bytes {
+        let State { response, scanner, .. } = &mut *self.state.borrow_mut();
+        response.is_complete = is_last;
+        if !data.is_empty() {
+            response.output = Output::Opaque;
+        }
+        match scanner {
+            Some(scanner) => scanner.scan(data),
+            None => data,
+        }
+    }
+
+    /// Reads the body's end, and returns the bytes that the scanner has held back.
+    pub fn read_end(&self, trailers: Option<&HeaderMap>) -> Bytes {
+        let State { response, scanner, .. } = &mut *self.state.borrow_mut();
+        response.is_complete = true;
+        response.has_failed |= trailers.and_then(grpc_status) > Some(0);
         if let Some((trailers, selection)) = trailers.zip(self.selection.as_ref()) {
             response.trailers = lines(trailers, &selection.trailers);
         }
-        let Some(rest) = scanner.as_mut().map(|it| it.flush()).filter(|it| !it.is_empty()) else {
-            return Poll::Ready(polled);
-        };
-        *end = Some(Box::new(polled));
-        Poll::Ready(Some(Ok(Frame::data(rest))))
+        scanner.as_mut().map(|it| it.flush()).unwrap_or_default()
     }
 
     /// Whether the answer seems to be over, and its usage is still to come.
@@ -276,14 +294,21 @@ impl Meter {
         if let Some(scanner) = state.scanner.take() {
             scanner.finish(response);
         }
-        // A deadline counts as leaving. An upstream that knows it gives up a little earlier.
-        if state.deadline.is_some_and(|deadline| end.duration >= deadline * 9 / 10) {
-            response.is_complete &= !std::mem::take(&mut response.has_failed);
-        } else if let Some(status) = state.failure_status {
-            response.status = Some(status.as_u16());
-            response.has_failed = true;
-        }
+        add_failure(response, state.failure_status, state.deadline, end.duration);
         state.completion.as_mut()?.settle(response)
+    }
+
+    /// The response of a request that ends now, after this time. With `is_broken`, its upstream has
+    /// broken off.
+    pub fn summary(&self, duration: Duration, is_broken: bool) -> ResponseSummary {
+        let state = self.state.borrow();
+        let mut response = state.response.clone();
+        response.has_failed |= is_broken;
+        if let Some(scanner) = &state.scanner {
+            scanner.peek(&mut response);
+        }
+        add_failure(&mut response, state.failure_status, state.deadline, duration);
+        response
     }
 }
 
@@ -301,6 +326,23 @@ impl Drop for Meter {
 }
 
 tollgate_core::partial_debug!(Meter { .. });
+
+/// Adds the `status` for an upstream that did not respond.
+#[inline]
+fn add_failure(
+    response: &mut ResponseSummary,
+    status: Option<StatusCode>,
+    deadline: Option<Duration>,
+    duration: Duration,
+) {
+    // A deadline counts as leaving. An upstream that knows it gives up a little earlier.
+    if deadline.is_some_and(|deadline| duration >= deadline * 9 / 10) {
+        response.is_complete &= !std::mem::take(&mut response.has_failed);
+    } else if let Some(status) = status {
+        response.status = Some(status.as_u16());
+        response.has_failed = true;
+    }
+}
 
 fn lines(headers: &HeaderMap, names: &[Box<str>]) -> Vec<(Box<str>, String)> {
     let mut lines = Vec::new();

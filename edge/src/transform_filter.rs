@@ -9,7 +9,6 @@ use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_TYPE, IF_NONE_MATCH, RETRY_AFTER};
 use http::{HeaderMap, Method, Response, StatusCode};
 use http_body::Body as _;
-use tollgate_core::response::UsageFormat;
 
 use crate::buffer::{
     BufferBudget, BufferError, BufferedBody, Encoding, READ_TIMEOUT, decompress, gzip,
@@ -21,6 +20,7 @@ use crate::entity_tag::{self, EDITED};
 use crate::exchange::{Edge, Exchange, RequestParts, finalize_error};
 use crate::failure::EdgeError;
 use crate::grpc::is_grpc;
+use crate::prompt_reader::PromptReader;
 use crate::response::ResponseBody;
 use crate::route_table::Forward;
 use crate::routing::RoutedRequest;
@@ -36,16 +36,6 @@ const BODY_MAX: u64 = 64 << 10;
 
 /// The timeout for reading an error's body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The longest body that is buffered only to approximate its prompt.
-const PROMPT_BYTES_MAX: u64 = 1 << 20;
-
-const UNCAPPED: EdgeError =
-    EdgeError::new(codes::UNMETERED_REQUEST, "a background request must set `max_output_tokens`");
-const UNMETERED_UPGRADE: EdgeError = EdgeError::new(
-    codes::UNMETERED_REQUEST,
-    "cannot count the tokens of a WebSocket; use HTTP requests",
-);
 
 impl<D: Decide> Edge<D> {
     /// Forwards a request on a route that changes more than headers.
@@ -69,10 +59,7 @@ impl<D: Decide> Edge<D> {
                 self.transform_request(&mut message, edits, forward, method, &vars, &mut exchange);
             edited.await.map_err(charged)?;
         }
-        // Some servers reject the member, and report their usage without it.
-        let mut removed = transform.request.iter().flat_map(|it| &it.edits.remove);
-        let may_ask = !removed.any(|pointer| pointer.covers(&["stream_options", "include_usage"]));
-        self.read_prompt(forward, may_ask, &mut message, &mut exchange).await.map_err(charged)?;
+        self.read_prompt(forward, &mut message, &mut exchange).await.map_err(charged)?;
         let mut has_edited_copy = false;
         if let Some(edits) = &transform.response {
             request_readable(&mut message.headers);
@@ -137,17 +124,16 @@ impl<D: Decide> Edge<D> {
             message.upgrade = None;
         }
         let content_type = json_request_type(&message.headers).ok_or(NOT_JSON)?;
-        let failed = |error| TransformError::Buffer(error).to_request_error();
-        let encoding = Encoding::from_headers(&message.headers).map_err(failed)?;
+        let encoding = Encoding::from_headers(&message.headers)?;
         let max = edits.bytes_max.min(forward.body_bytes_max);
         let buffered = self.read_request(message.edited.take(), exchange, max).await?;
         if buffered.bytes.is_empty() && !fills_empty {
             return Ok(());
         }
-        let mut buffered = decompress(buffered, encoding, edits.bytes_max).map_err(failed)?;
+        let mut buffered = decompress(buffered, encoding, edits.bytes_max)?;
         let is_filled = fills_empty && buffered.bytes.is_empty();
         if is_filled {
-            buffered = buffered.replace(b"{}".to_vec()).map_err(failed)?;
+            buffered = buffered.replace(b"{}".to_vec())?;
         }
         let changed = edits.apply(buffered, vars).map_err(TransformError::to_request_error)?;
         strip_body_headers(&mut message.headers);
@@ -159,76 +145,42 @@ impl<D: Decide> Edge<D> {
         Ok(())
     }
 
-    /// Shows a request to a language model to its meter. With `may_ask`, makes a chat stream report
-    /// its usage. Follows the route's own edits, and ignores the media type, as many servers do.
+    /// Has a [`PromptReader`] read the body that the route's own edits have left.
     pub(crate) async fn read_prompt(
         &self,
         forward: &Forward,
-        may_ask: bool,
         message: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
         let Some(meter) = exchange.meter.clone() else { return Ok(()) };
         let Some(format) = meter.usage_format() else { return Ok(()) };
-        let asks = may_ask && format == UsageFormat::OpenAiChat;
-        // In these APIs, a member of the body can switch the usage off.
-        let is_strict = (asks || format.has_background_mode()) && meter.enforces_usage();
-        if is_strict && format.has_background_mode() && message.upgrade.is_some() {
-            return Err(UNMETERED_UPGRADE);
-        }
-        if !asks && !is_strict && !self.is_cheap_to_read(message, exchange) {
+        let reader = PromptReader::new(format, forward.may_ask_for_usage(), meter.enforces_usage());
+        let is_cheap = || self.is_cheap_to_read(message, exchange);
+        if !reader.needs_body(&message.headers, message.upgrade.is_some(), is_cheap)? {
             return Ok(());
         }
-        let (max, failed) =
-            (forward.body_bytes_max, |error| TransformError::Buffer(error).to_request_error());
-        let encoding = match Encoding::from_headers(&message.headers) {
-            Err(_) if !is_strict => return Ok(()),
-            encoding => encoding.map_err(failed)?,
-        };
-        let body = self.read_request(message.edited.take(), exchange, max).await?;
-        if body.bytes.is_empty() {
-            return Ok(());
+        let max = forward.body_bytes_max;
+        let mut body = self.read_request(message.edited.take(), exchange, max).await?;
+        if !body.bytes.is_empty() {
+            reader.read(&mut body, max, &mut message.headers, &meter)?;
+            message.edited = Some(Upload::from_bytes(body.into()));
         }
-        let mut body = decompress(body, encoding, max).map_err(failed)?;
-        let read = tollgate_usage::read_prompt(format, &body.bytes).and_then(|prompt| {
-            Ok((prompt, if asks { tollgate_usage::ask_for_usage(&body.bytes)? } else { None }))
-        });
-        let edited = match read {
-            Ok((prompt, _)) if is_strict && prompt.is_background && prompt.output_cap.is_none() => {
-                return Err(UNCAPPED);
-            }
-            Ok((prompt, edited)) => {
-                meter.set_prompt(prompt);
-                edited
-            }
-            // No server reads a multipart upload as JSON.
-            Err(_) if body.bytes.starts_with(b"--") || !is_strict => None,
-            Err(_) => return Err(TransformError::Json.to_request_error()),
-        };
-        if edited.is_some() || encoding != Encoding::Identity {
-            strip_body_headers(&mut message.headers);
-        }
-        if let Some(edited) = edited {
-            body = body.replace(edited).map_err(failed)?;
-            meter.hide_usage_event();
-        }
-        message.edited = Some(Upload::from_bytes(body.into()));
         Ok(())
     }
 
-    /// Whether the body is plain, short or already in memory, and finds room in the buffers.
+    /// Whether the body is short or already in memory, and finds room in the buffers.
     fn is_cheap_to_read(
         &self,
         message: &RequestParts,
         exchange: &Exchange<'_, D::Snapshot>,
     ) -> bool {
+        let is_short = |length: &u64| *length <= PromptReader::OPTIONAL_BYTES_MAX;
         let length = match (&message.edited, &*exchange.unread) {
             (Some(read), _) => read.body().size_hint().exact(),
-            (None, Some(body)) => body.size_hint().exact().filter(|it| *it <= PROMPT_BYTES_MAX),
+            (None, Some(body)) => body.size_hint().exact().filter(is_short),
             (None, None) => None,
         };
-        Encoding::from_headers(&message.headers) == Ok(Encoding::Identity)
-            && length.is_some_and(|length| self.buffers.reserve(length as usize).is_ok())
+        length.is_some_and(|length| self.buffers.reserve(length as usize).is_ok())
     }
 
     /// Reads the whole request body, up to the given size. `read` is the body, if limits have
@@ -240,8 +192,7 @@ impl<D: Decide> Edge<D> {
         max: u64,
     ) -> Result<BufferedBody, EdgeError> {
         let Some(read) = read else { return self.read_upload(&self.buffers, exchange, max).await };
-        let buffered = self.buffers.read(&mut read.body(), max, READ_TIMEOUT).await;
-        buffered.map_err(|error| TransformError::Buffer(error).to_request_error())
+        Ok(self.buffers.read(&mut read.body(), max, READ_TIMEOUT).await?)
     }
 
     /// Reads the whole request body from the client into `buffers`.
@@ -259,7 +210,7 @@ impl<D: Decide> Edge<D> {
             match upload.error() {
                 Some(failed) => failed.into(),
                 None if error == BufferError::Timeout => EdgeError::framing(codes::REQUEST_TIMEOUT),
-                None => TransformError::Buffer(error).to_request_error(),
+                None => error.into(),
             }
         })
     }

@@ -12,6 +12,8 @@ pub mod authorization;
 mod bounds;
 #[cfg(feature = "cluster")]
 pub mod edge;
+#[cfg(feature = "envoy")]
+pub mod ext_proc;
 pub mod grpc;
 #[cfg(feature = "envoy")]
 pub mod json;

@@ -73,6 +73,25 @@ impl DrainSignal {
         }
     }
 
+    /// Holds a queued request back. Returns `false` as soon as it is known that the process exits,
+    /// `drain_timeout` after the drain's start, before the request can finish.
+    pub async fn delay(&self, delay: Duration, drain_timeout: Duration) -> bool {
+        let due = sleep(delay);
+        let due_at = due.deadline();
+        let too_late = async {
+            self.started().await;
+            // The request needs the other half.
+            if due_at <= sleep(drain_timeout / 2).deadline() {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = due => true,
+            () = too_late => false,
+        }
+    }
+
     /// A signal for one connection, and the token that fires only that signal.
     fn for_connection(&self, connection: Connection) -> (Self, CancellationToken) {
         let token = self.token.child_token();

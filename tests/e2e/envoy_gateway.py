@@ -52,10 +52,11 @@ class Recipes:
         self.values = values
         self.port = 0
         blocks = support.console_blocks(README)
-        expect(len(blocks) == 7, f"{README} has {len(blocks)} console blocks: expected 7")
+        expect(len(blocks) == 9, f"{README} has {len(blocks)} console blocks: expected 9")
         self.set_up, self.install_service, self.try_service = blocks[:3]
         self.install_authorizer, self.try_authorizer = blocks[3:5]
-        self.install_replicated, self.clean_up = blocks[5:]
+        self.install_replicated = blocks[5]
+        self.install_processor, self.try_processor, self.clean_up = blocks[6:]
         self.installed: list[Sequence[str]] = []
 
     def run(self, commands: Sequence[str]) -> None:
@@ -136,14 +137,17 @@ def kubectl(namespace: str, *arguments: str) -> str:
 
 
 def request(
-    connection: http.client.HTTPConnection, path: str, headers: Mapping[str, str]
+    connection: http.client.HTTPConnection,
+    path: str,
+    headers: Mapping[str, str],
+    body: str | None = None,
 ) -> Response:
     try:
-        connection.request("GET", path, headers=headers)
+        connection.request("GET" if body is None else "POST", path, body, headers)
         response = connection.getresponse()
         response.read()
     except (OSError, http.client.HTTPException) as error:
-        raise Failure(f"GET {path} failed: {error!r}") from error
+        raise Failure(f"the request for {path} failed: {error!r}") from error
 
     def number(header: str) -> int | None:
         digits = re.match(r"\d+", response.getheader(header, ""))
@@ -283,6 +287,27 @@ def replicated_service(recipes: Recipes) -> None:
     expect(set(statuses) == {"new 200, 2 left", "cy 429, 0 left"}, "a call failed or miscounted")
 
 
+def external_processor(recipes: Recipes) -> None:
+    recipes.install(recipes.install_processor)
+    path = "/v1/chat/completions"
+    create = "tollgate keys create --client large --limit tokens=1000000/365d -o name"
+    key = kubectl(TOLLGATE, "exec", "tollgate-0", "--", *create.split())
+    headers = {"x-api-key": key, "content-type": "application/json"}
+
+    def ask(prompt: str) -> Response:
+        with recipes.connect() as connection:
+            body = json.dumps({"model": "small", "prompt": prompt})
+            return request(connection, path, headers, body)
+
+    wait_until("the policy", WAIT_SECONDS, lambda: ask("").limit == 1_000_000)
+    recipes.run(recipes.try_processor)
+
+    print("  a prompt of 3 MB is charged its usage", flush=True)
+    before, large, after = ask(""), ask("word" * 750_000), ask("")
+    expect(large.status == 200, f"the large prompt got {large}")
+    expect(after.remaining == (before.remaining or 0) - 60, f"{before}, and then {after}")
+
+
 def refuse_unsafe_cluster() -> None:
     expect(os.environ.get("KUBECONFIG"), "KUBECONFIG is not set: set it to a disposable cluster")
     objects = [f"namespace/{name}" for name in (SYSTEM, EXAMPLE, TOLLGATE)]
@@ -325,6 +350,7 @@ def main() -> None:
         "rate-limit-service": lambda: rate_limit_service(recipes),
         "external-authorizer": lambda: external_authorizer(recipes),
         "replicated-service": lambda: replicated_service(recipes),
+        "external-processor": lambda: external_processor(recipes),
     }
     for name in options.only or []:
         expect(name in steps, f"unknown step `{name}`: expected {', '.join(steps)}")

@@ -47,7 +47,7 @@ class Account:
         with suppress(TimeoutError):
             wait_for("the settlement", lambda: self.used() == expected, SETTLE_SECONDS)
         assert self.used() == expected, f"{self.client}, {name}: {self.used()}, not {expected}"
-        print(f"ok  {self.client:5}  {name:27}  {tokens:4} tokens", flush=True)
+        print(f"ok  {self.client:8}  {name:27}  {tokens:4} tokens", flush=True)
 
     def expect_about(self, name: str, tokens: int) -> None:
         wait_for("the settlement", lambda: self.used()["streams"] == 0, SETTLE_SECONDS)
@@ -57,12 +57,17 @@ class Account:
         self.expect(f"{name} {error:+.0%} of {tokens}", charged)
 
 
-def check_early_ends(caller: Caller, account: Account, direct: Caller) -> None:
+def check_reading_on(caller: Caller, account: Account, direct: Caller) -> None:
     for _ in range(5):
         caller.chat_left_at_finish_reason()
         account.expect("chat_left_at_finish_reason", direct.chat_stream())
     caller.message_left_at_stop_reason()
     account.expect("message_left_at_stop_reason", direct.message_stream())
+
+
+def check_with_prompt(caller: Caller, account: Account, direct: Caller) -> None:
+    caller.large_chat(is_streamed=True)
+    account.expect("large_chat_stream", direct.large_chat())
     for prompt in (STORY, PROMPT):
         # llama.cpp sends one event for each token.
         processed = direct.prompt_tokens(prompt) + STOP_AFTER
@@ -71,6 +76,7 @@ def check_early_ends(caller: Caller, account: Account, direct: Caller) -> None:
             account.expect_about(stop.__name__, processed)
     caller.timed_out_calls()
     account.expect("timed_out_calls", 0)
+    check(caller, account, direct.chat_stream())
 
 
 def check_denial(caller: Caller, account: Account) -> None:
@@ -102,11 +108,14 @@ def run(servers: Servers) -> None:
     )
     direct = Caller(llama, "unused")
     caller, account = Caller(edge, servers.create_key("edge")), Account(http, "edge")
-    check_early_ends(caller, account, direct)
-    check(caller, account, direct.chat_stream())
-    # Envoy neither shows the prompt, nor asks for the usage on the client's behalf.
-    envoy = servers.envoy(grpc, llama)
-    caller, account = Caller(envoy, servers.create_key("envoy")), Account(http, "envoy")
+    check_reading_on(caller, account, direct)
+    check_with_prompt(caller, account, direct)
+    envoy = servers.envoy("envoy-ext-proc", grpc, llama)
+    caller, account = Caller(envoy, servers.create_key("ext_proc")), Account(http, "ext_proc")
+    check_with_prompt(caller, account, direct)
+    # The Lua recipe neither shows the prompt, nor asks for the usage on the client's behalf.
+    envoy = servers.envoy("envoy-budgets", grpc, llama)
+    caller, account = Caller(envoy, servers.create_key("lua")), Account(http, "lua")
     caller.stopped_chat(PROMPT)
     account.expect("stopped_chat", HOLD)
     check(caller, account, HOLD)

@@ -26,6 +26,8 @@ STORY = (
 )
 # The events with text after which a stream is stopped.
 STOP_AFTER = 40
+# The model's context has room for none of this. Its template leaves out an earlier turn's reasoning.
+REASONING = "Think about bridges. " * 150_000
 
 
 class Caller:
@@ -57,6 +59,32 @@ class Caller:
             model=MODEL, messages=CHAT, max_tokens=CAP, stream=True
         )
         assert "".join(chunk.choices[0].delta.content or "" for chunk in stream)
+
+    def large_chat(self, *, is_streamed: bool = False) -> int:
+        """A request of 3 MB. A stream reports no tokens, because it does not ask for them."""
+        earlier = {"role": "assistant", "content": "No.", "reasoning_content": REASONING}
+        body = {"messages": [*CHAT, earlier, *CHAT]}
+        create = self.openai.chat.completions.create
+        if is_streamed:
+            stream = create(model=MODEL, messages=[], max_tokens=CAP, stream=True, extra_body=body)
+            assert "".join(chunk.choices[0].delta.content or "" for chunk in stream)
+            return 0
+        reply = create(model=MODEL, messages=[], max_tokens=CAP, extra_body=body)
+        assert reply.usage
+        return reply.usage.total_tokens
+
+    def large_message_stream(self) -> int:
+        earlier: MessageParam = {
+            "role": "assistant",
+            "content": [
+                {"type": "thinking", "thinking": REASONING, "signature": ""},
+                {"type": "text", "text": "No."},
+            ],
+        }
+        with self.anthropic.messages.stream(
+            model=MODEL, messages=[*MESSAGES, earlier, *MESSAGES], max_tokens=CAP
+        ) as stream:
+            return total(stream.get_final_message().usage)
 
     def chat_left_at_finish_reason(self) -> None:
         with self.openai.chat.completions.create(
@@ -158,4 +186,6 @@ REPORTING_CALLS = [
     Caller.message,
     Caller.message_stream,
     Caller.embedding,
+    Caller.large_chat,
+    Caller.large_message_stream,
 ]

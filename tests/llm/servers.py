@@ -92,10 +92,12 @@ class Servers(ExitStack):
         assert done.returncode == 0, done.stderr
         return done.stdout.strip()
 
-    def envoy(self, tollgate: int, upstream: int) -> int:
-        """Runs the published recipe, with other ports."""
+    def envoy(self, recipe: str, tollgate: int, upstream: int) -> int:
+        """Runs a published recipe, with other ports, and with a short timeout for `x-late`."""
         port = free_port()
-        text = (ROOT / "deploy/examples/envoy-budgets/envoy.yaml").read_text()
+        text = (ROOT / "deploy/examples" / recipe / "envoy.yaml").read_text()
+        late = "{match: {prefix: /, headers: [name: x-late]}, route: {cluster: api, timeout: 0.1s}}"
+        text = text.replace("- {match: {prefix: /},", f"- {late}\n{' ' * 14}- {{match: {{prefix: /}},")
         for old, new in {10000: port, 8081: tollgate, 3000: upstream}.items():
             assert f"port_value: {old}}}" in text, f"the recipe no longer uses port {old}"
             text = text.replace(f"port_value: {old}}}", f"port_value: {new}}}")

@@ -12,6 +12,7 @@ deployments:
   cluster: "[cluster](../cluster.md)"
   edge: "[standalone edge](../edge.md#standalone-edge)"
   envoy: "[Envoy's ext_authz](../proxies.md#envoy-ext_authz)"
+  ext_proc: "[Envoy's ext_proc](../ext-proc.md)"
   agent: "[agent](../leases.md#the-agent) with forward auth"
   authorize: "[`Authorize`](../from-code.md)"
   api: "[decision API](../api.md)"
@@ -56,7 +57,7 @@ features:
     except:
       api: *skipped
   - id: body_values
-    title: counting by the [request body](../bodies.md); Envoy needs `with_request_body`
+    title: counting by the [request body](../bodies.md); ext_authz needs `with_request_body`
     except:
       agent: &no_body {text: 503 (`value_unavailable`), expect: {status: 503}}
   - id: body_rules
@@ -65,7 +66,7 @@ features:
       agent: *no_body
       api: *skipped
   - id: queues
-    title: "[queues](../limits.md#queue-requests); behind Envoy, within the call's timeout"
+    title: "[queues](../limits.md#queue-requests); with ext_authz, within the call's timeout"
     except:
       agent: {text: 429 unless a hit is free}
       api: {text: with `max_wait_seconds`}
@@ -76,7 +77,7 @@ features:
       agent: {text: 503 (`end_not_reported`), expect: {status: 503}}
       api: {text: with reservations}
   - id: ends
-    title: a [charge](../costs.md#the-charge) that depends on the request's end; Envoy needs those filters
+    title: a [charge](../costs.md#the-charge) that depends on the request's end; ext_authz needs those filters
     except:
       agent: *skipped
       api: &committed {text: the caller commits it}
@@ -87,16 +88,31 @@ features:
       authorize: {text: as 500, expect: {fixed: 5, by_status: 1, by_member: 0, by_header: 7, by_tokens: 0}}
       api: *committed
   - id: refunds
-    title: no fixed cost on the bill if no upstream is reached; Envoy needs those filters
+    title: no fixed cost on the bill if no upstream is reached; ext_authz needs those filters
     except:
       agent: {text: billed at admission, expect: {fixed: 5}}
       api: {text: with `Refund`, expect: {fixed: 5}}
+  - id: prompt_reading
+    title: reading the prompt, and refusing one that is not a JSON object
+    except:
+      envoy: *skipped
+      agent: *skipped
+      authorize: *skipped
+      api: *skipped
   - id: prompts
-    title: the tokens of a stream that is stopped, or left before its usage
+    title: the tokens of a stream that is stopped
     except:
       envoy: &at_least {text: at least the estimate, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100}}
       agent: *skipped
-      authorize: {<<: *at_least, text: "the reported usage, or else the estimate"}
+      authorize: &reported {<<: *at_least, text: "the reported usage, or else the estimate"}
+      api: *committed
+  - id: reading_on
+    title: reading on if the client leaves just before the usage
+    except:
+      envoy: *at_least
+      ext_proc: {text: as a stopped stream, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 11}}
+      agent: *skipped
+      authorize: *reported
       api: *committed
   - id: unanswered
     title: only the prompt's tokens if the client leaves before the response
@@ -141,6 +157,7 @@ features:
     title: 405 if a path has routes only for other methods
     except:
       envoy: &not_found {text: "404", expect: {status: 404}}
+      ext_proc: *not_found
       agent: *not_found
       authorize: *not_found
       api: *skipped
@@ -148,6 +165,7 @@ features:
     title: CORS, `max_body_size` and [composed routes](../compose.md)
     except:
       envoy: *skipped
+      ext_proc: *skipped
       agent: *skipped
       authorize: *skipped
       api: *skipped
@@ -169,6 +187,7 @@ features:
     observations: [log]
     except:
       envoy: *skipped
+      ext_proc: *skipped
       agent: *skipped
       authorize: *skipped
       api: *skipped
@@ -177,3 +196,4 @@ features:
     except:
       edge: &at_nodes {text: call a node}
       envoy: *at_nodes
+      ext_proc: *at_nodes

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use http_body::Body;
 use tokio::time::timeout;
 
@@ -24,11 +24,11 @@ const HELD_MAX: usize = 128 << 20;
 pub(crate) const BODY_BYTES_MAX: u64 = HELD_MAX as u64;
 
 /// Timeout for reading a body after its head.
-pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Tracks a core's buffered bytes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct BufferBudget(Arc<AtomicUsize>);
+pub struct BufferBudget(Arc<AtomicUsize>);
 
 /// A share of the core's budget.
 #[derive(Debug)]
@@ -39,14 +39,14 @@ pub(crate) struct BufferPermit {
 
 /// A body that was read.
 #[derive(Debug)]
-pub(crate) struct BufferedBody {
+pub struct BufferedBody {
     pub(crate) bytes: Vec<u8>,
     permit: BufferPermit,
 }
 
 /// Why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BufferError {
+pub enum BufferError {
     /// The body exceeds its size limit.
     TooLong,
     /// The body was cut short.
@@ -62,6 +62,11 @@ pub(crate) enum BufferError {
 impl BufferBudget {
     fn permit(&self) -> BufferPermit {
         BufferPermit { held: Arc::clone(&self.0), bytes: 0 }
+    }
+
+    /// A body without bytes, to which [`BufferedBody::push`] adds.
+    pub fn empty(&self) -> BufferedBody {
+        BufferedBody { bytes: Vec::new(), permit: self.permit() }
     }
 
     /// Accounts for bytes that are stored elsewhere.
@@ -86,35 +91,21 @@ impl BufferBudget {
         if body.size_hint().lower() > max {
             return Err(BufferError::TooLong);
         }
-        let max = usize::try_from(max).unwrap_or(usize::MAX);
         timeout(time_max, self.collect(body, max)).await.unwrap_or(Err(BufferError::Timeout))
     }
 
     async fn collect(
         &self,
         body: &mut (impl Body<Data = Bytes> + Unpin),
-        max: usize,
+        max: u64,
     ) -> Result<BufferedBody, BufferError> {
-        let (mut bytes, mut permit) = (Vec::new(), self.permit());
+        let mut read = self.empty();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
-            let Ok(mut data) = frame.map_err(|_| BufferError::Truncated)?.into_data() else {
-                continue;
-            };
-            let length = bytes.len() + data.remaining();
-            if length > max {
-                return Err(BufferError::TooLong);
-            }
-            permit.resize(length)?;
-            if bytes.is_empty() {
-                // Mostly, all of it comes at once.
-                bytes.reserve_exact(data.remaining());
-            }
-            while data.has_remaining() {
-                bytes.extend_from_slice(data.chunk());
-                data.advance(data.chunk().len());
+            if let Ok(data) = frame.map_err(|_| BufferError::Truncated)?.into_data() {
+                read.push(&data, max)?;
             }
         }
-        Ok(BufferedBody { bytes, permit })
+        Ok(read)
     }
 }
 
@@ -138,6 +129,26 @@ impl Drop for BufferPermit {
 }
 
 impl BufferedBody {
+    /// Appends bytes.
+    ///
+    /// # Errors
+    /// [`BufferError`] if the body would exceed `max`, or the core its budget.
+    pub fn push(&mut self, data: &[u8], max: u64) -> Result<(), BufferError> {
+        let length = self.bytes.len() + data.len();
+        if length as u64 > max.min(BODY_BYTES_MAX) {
+            return Err(BufferError::TooLong);
+        }
+        self.permit.resize(length)?;
+        self.bytes.extend_from_slice(data);
+        Ok(())
+    }
+
+    /// Moves the bytes and their share out.
+    pub(crate) fn take(&mut self) -> Self {
+        let empty = BufferBudget(Arc::clone(&self.permit.held)).empty();
+        std::mem::replace(self, empty)
+    }
+
     /// Replaces the bytes and adjusts the accounting.
     pub(crate) fn replace(mut self, bytes: Vec<u8>) -> Result<Self, BufferError> {
         self.permit.resize(bytes.len())?;

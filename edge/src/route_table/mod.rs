@@ -249,6 +249,14 @@ impl Forward {
         self.is_bound_per_message && method == Method::POST && has_status_trailer(headers)
     }
 
+    /// Whether the route leaves `include_usage` in a body. Some servers reject the member, and
+    /// report their usage without it.
+    pub fn may_ask_for_usage(&self) -> bool {
+        let edits = self.transform.iter().flat_map(|it| &it.request);
+        let mut removed = edits.flat_map(|it| &it.edits.remove);
+        !removed.any(|pointer| pointer.covers(&["stream_options", "include_usage"]))
+    }
+
     /// Every service that can respond to the route's clients.
     pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
         let fallback = match self.fallback.as_deref() {

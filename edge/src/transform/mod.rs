@@ -166,6 +166,13 @@ impl BodyEdits {
     }
 }
 
+/// The response to a request whose body cannot be buffered.
+impl From<BufferError> for EdgeError {
+    fn from(error: BufferError) -> Self {
+        TransformError::Buffer(error).to_request_error()
+    }
+}
+
 impl TransformError {
     /// The client error for a failed request transform.
     pub(crate) fn to_request_error(self) -> EdgeError {
@@ -250,7 +257,7 @@ pub(crate) fn mark_gzip(headers: &mut HeaderMap) {
 }
 
 /// Removes headers that described the original body.
-pub(crate) fn strip_body_headers(headers: &mut HeaderMap) {
+pub fn strip_body_headers(headers: &mut HeaderMap) {
     for name in [CONTENT_LENGTH, CONTENT_ENCODING, ACCEPT_RANGES].iter().chain(&DIGESTS) {
         headers.remove(name);
     }

@@ -4,7 +4,7 @@
 
 use crate::fields::{Count, Counts, Field, add_choice, add_counts, has_any, parse_count};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Document {
     pub(crate) counts: Counts,
     /// Its type or status says that the response goes on.

@@ -95,6 +95,11 @@ pub fn summary_from_envoy<'a>(
     Ok(summary)
 }
 
+/// Whether Envoy's response flags say that the upstream has failed.
+pub fn has_failure_flag(flags: &str) -> bool {
+    flags.split(',').any(|it| FAILURE_FLAGS.contains(&it))
+}
+
 #[derive(Default)]
 struct Report {
     summary: ResponseSummary,
@@ -135,7 +140,7 @@ impl Report {
         match (key, key.split_once(':')) {
             ("hold" | "receipt", _) => {}
             ("flags", _) => {
-                summary.has_failed |= value.split(',').any(|it| FAILURE_FLAGS.contains(&it));
+                summary.has_failed |= has_failure_flag(value);
             }
             ("bytes", _) => {
                 summary.output = if value == "0" { Output::None } else { Output::Opaque }

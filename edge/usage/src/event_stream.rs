@@ -12,7 +12,7 @@ pub(crate) const EVENT_BYTES_MAX: usize = 8 * 1024;
 
 const DATA: &[u8] = b"data:";
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct EventStream {
     line: Line,
     is_after_cr: bool,

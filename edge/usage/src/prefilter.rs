@@ -21,7 +21,7 @@ static BLOCK_TEXT: Names = Names::new(|| finders(&["text", "thinking", "partial_
 static CHAT_TEXT: Names =
     Names::new(|| finders(&["content", "arguments", "reasoning", "\"text", "refusal"]));
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Prefilter {
     format: Option<UsageFormat>,
     usage_names: &'static [Finder<'static>],

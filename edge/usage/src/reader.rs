@@ -10,7 +10,7 @@ use crate::tokenizer::{Tokenizer, Visitor};
 /// How many events are tokenized just to find the model. Some streams start with a preamble.
 const MODEL_EVENTS_MAX: u8 = 3;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Reader {
     prefilter: Prefilter,
     tokenizer: Tokenizer,
@@ -22,7 +22,7 @@ pub(crate) struct Reader {
     deferred_usage_bytes: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Found {
     tally: Option<Tally>,
     members: Vec<(Box<str>, Option<String>)>,

@@ -39,13 +39,13 @@ enum Mode {
 }
 
 /// A body without compression.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Body {
     framing: Framing,
     reader: Reader,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Framing {
     Unknown {
         claims_json: bool,
@@ -119,23 +119,36 @@ impl Scanner {
     /// Adds the body's content to the summary, whose `is_complete` must be set already.
     pub fn finish(mut self, summary: &mut ResponseSummary) {
         self.flush();
-        let is_cut = matches!(&self.mode, Mode::Inflate(inflater) if !inflater.is_complete());
-        let is_complete = summary.is_complete && !is_cut;
-        match self.body.framing {
-            Framing::Json if is_complete => self.body.reader.end_json(),
-            Framing::Json => self.body.reader.cut_json(),
-            Framing::Unknown { .. } | Framing::Events(_) => {}
+        self.body.finish(&self.mode, self.claims_events, summary);
+    }
+
+    /// The same for a body that may go on.
+    pub fn peek(&self, summary: &mut ResponseSummary) {
+        let mut body = self.body.clone();
+        if let Framing::Events(stream) = &mut body.framing {
+            stream.dispatch(&mut body.reader);
         }
-        let shows_text = match self.body.framing {
-            Framing::Unknown { .. } => !matches!(self.mode, Mode::Skip),
-            Framing::Json => false,
-            Framing::Events(_) => self.claims_events,
-        };
-        self.body.reader.finish(is_complete, shows_text, summary);
+        body.finish(&self.mode, self.claims_events, summary);
     }
 }
 
 impl Body {
+    fn finish(mut self, mode: &Mode, claims_events: bool, summary: &mut ResponseSummary) {
+        let is_cut = matches!(mode, Mode::Inflate(inflater) if !inflater.is_complete());
+        let is_complete = summary.is_complete && !is_cut;
+        match self.framing {
+            Framing::Json if is_complete => self.reader.end_json(),
+            Framing::Json => self.reader.cut_json(),
+            Framing::Unknown { .. } | Framing::Events(_) => {}
+        }
+        let shows_text = match self.framing {
+            Framing::Unknown { .. } => !matches!(mode, Mode::Skip),
+            Framing::Json => false,
+            Framing::Events(_) => claims_events,
+        };
+        self.reader.finish(is_complete, shows_text, summary);
+    }
+
     fn feed(&mut self, piece: &[u8]) {
         let mut rest = &piece[self.sniff(piece)..];
         match &mut self.framing {

@@ -10,7 +10,7 @@ use crate::tokenizer::Visitor;
 
 const INPUT_PARTS: [Count; 3] = [Count::Input, Count::CacheRead, Count::CacheWrite];
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Tally {
     format: UsageFormat,
     current: Document,

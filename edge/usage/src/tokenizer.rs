@@ -24,7 +24,7 @@ pub(crate) trait Visitor {
 }
 
 /// The position in a sequence of JSON documents.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Tokenizer {
     /// Whether each element of an outermost array is a document.
     splits_array: bool,
@@ -48,7 +48,7 @@ enum State {
     Literal,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Container {
     pointer_bytes: usize,
     /// `None` in an object.

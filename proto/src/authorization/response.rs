@@ -142,7 +142,7 @@ impl CheckResponseView<'_> {
 
 /// A header that is appended to the existing one or overwrites it; Envoy reads one of the two
 /// flags, depending on its version.
-fn header_option(name: &str, value: &str, appends: bool) -> HeaderValueOption {
+pub(crate) fn header_option(name: &str, value: &str, appends: bool) -> HeaderValueOption {
     let (key, value) = (name.to_owned(), value.to_owned());
     #[expect(deprecated, reason = "Envoy up to 1.40 reads only this one")]
     HeaderValueOption {

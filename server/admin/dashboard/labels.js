@@ -7,6 +7,7 @@ export const API_NAMES = {
   json: "Rate limits over HTTP",
   native: "Decision API",
   ext_authz: "External authorization",
+  ext_proc: "External processing",
   forward_auth: "Forward auth",
   authorize: "Authorize",
   edge: "Edge proxy",

@@ -23,8 +23,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_ROWS: u16 = 500;
 
 /// The values of `--api`. Nodes know `decision_api` as `native`.
-const APIS: [&str; 8] =
-    ["rls", "json", "decision_api", "native", "ext_authz", "forward_auth", "edge", "authorize"];
+const APIS: [&str; 9] = [
+    "rls",
+    "json",
+    "decision_api",
+    "native",
+    "ext_authz",
+    "ext_proc",
+    "forward_auth",
+    "edge",
+    "authorize",
+];
 
 const AFTER_HELP: &str = "\
 A busy node sends a sample: per API and second, up to 16 allowed decisions and
@@ -48,8 +57,8 @@ pub(super) struct TailArgs {
     #[arg(long, value_name = "LIST", value_delimiter = ',', action = ArgAction::Append)]
     #[arg(value_parser = ["allow", "deny", "shadow", "error"], hide_possible_values = true)]
     verdict: Vec<String>,
-    /// Only these APIs: `rls`, `json`, `decision_api` (or `native`), `ext_authz`, `forward_auth`,
-    /// `edge`, `authorize`
+    /// Only these APIs: `rls`, `json`, `decision_api` (or `native`), `ext_authz`, `ext_proc`,
+    /// `forward_auth`, `edge`, `authorize`
     #[arg(long, value_name = "LIST", value_delimiter = ',', hide_possible_values = true)]
     #[arg(value_parser = APIS)]
     api: Vec<String>,

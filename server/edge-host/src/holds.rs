@@ -12,14 +12,15 @@ use tollgate_nodes::CallRules;
 use tollgate_proto::edge::{RedeemRequest, RedeemResponse};
 use tollgate_service::backlog::Sender;
 use tollgate_service::decide::{Decider, Receipt};
-use tollgate_service::holds::{Hold, Holder, Ticket};
+use tollgate_service::holds::{Hold, Holder, SettledCost, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
 use super::DecidedBy;
 
 /// Runs the holder on a thread of its own, which outlives the cores and their last requests.
-pub(super) struct HolderThread {
-    pub(super) holder: Arc<Holder>,
+pub struct HolderThread {
+    /// Keeps the holds of the edge and of ext_proc.
+    pub holder: Arc<Holder>,
     thread: JoinHandle<()>,
 }
 
@@ -38,7 +39,8 @@ struct BilledRequest {
 }
 
 impl HolderThread {
-    pub(super) fn start(decider: &Arc<Decider>, decided_by: DecidedBy) -> anyhow::Result<Self> {
+    /// Starts the thread.
+    pub fn start(decider: &Arc<Decider>, decided_by: DecidedBy) -> anyhow::Result<Self> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret)
             .context("cannot generate random bytes for the IDs of holds")?;
@@ -54,7 +56,7 @@ impl HolderThread {
     }
 
     /// Sends the last updates.
-    pub(super) fn shutdown(self) {
+    pub fn shutdown(self) {
         self.holder.stop();
         let _ = self.thread.join();
     }
@@ -135,11 +137,7 @@ impl Completion for RequestHold {
 
     fn enforces_usage(&self) -> bool {
         let Some((ticket, active, route)) = &self.budgets else { return false };
-        active.authorization.authorizer.limits(route).iter().any(|limit| {
-            !limit.is_shadow
-                && limit.response_cost().is_some_and(|cost| cost.usage.is_some())
-                && ticket.estimates.iter().any(|it| *it.limit == **limit.stored_name())
-        })
+        ticket.enforces_usage(active.authorization.authorizer.limits(route))
     }
 
     fn settle(&mut self, response: &ResponseSummary) -> Option<Box<str>> {
@@ -149,6 +147,6 @@ impl Completion for RequestHold {
         };
         let costs = ticket.costs(active.authorization.authorizer.limits(&route), response);
         self.hold.set_costs(&costs);
-        Some(costs.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ").into())
+        Some(SettledCost::describe(&costs).into())
     }
 }

@@ -39,13 +39,13 @@ use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::{Peer, Stream};
 use tollgate_service::authorize::AuthzService;
 use tollgate_service::decide::Decider;
+use tollgate_service::holds::Holder;
 use tollgate_telemetry::activity::Api;
 
 use self::access_log::AccessLog;
 use self::decider::EdgeDecider;
 use self::decision_result::VerdictBuilder;
-use self::holds::HolderThread;
-pub use self::holds::LedgerSender;
+pub use self::holds::{HolderThread, LedgerSender};
 use self::local_decider::LocalDecider;
 use self::node_access::NodeAccess;
 use self::recorder::RequestRecorder;
@@ -80,7 +80,6 @@ pub struct EdgeListener {
 /// The running edge.
 pub struct EdgeServer {
     cores: Cores,
-    holds: HolderThread,
     log: Option<AccessLog>,
 }
 
@@ -92,15 +91,15 @@ impl EdgeServer {
         options: Options,
         decider: &Arc<Decider>,
         decided_by: DecidedBy,
+        holder: Arc<Holder>,
         draining: &DrainSignal,
     ) -> anyhow::Result<Self> {
         let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
         let clock = Arc::clone(decider.clock());
         let name: Arc<str> = tollgate_runtime::os::host_name().into();
-        let holds = HolderThread::start(decider, decided_by.clone())?;
         let verdicts = VerdictBuilder {
-            holder: Arc::clone(&holds.holder),
+            holder,
             decider: Arc::clone(decider),
             has_access_log: config.log.is_some(),
         };
@@ -149,7 +148,7 @@ impl EdgeServer {
             };
             addresses.iter().map(serve).collect()
         };
-        Ok(Self { cores: Cores::shared(options, count, None, Box::new(serve))?, holds, log })
+        Ok(Self { cores: Cores::shared(options, count, None, Box::new(serve))?, log })
     }
 
     /// The acceptor of each address.
@@ -157,10 +156,9 @@ impl EdgeServer {
         self.cores.acceptors()
     }
 
-    /// Waits for every core to end, and for the last settlements and log lines.
+    /// Waits for every core to end, and for the last log lines.
     pub fn join(self) {
         self.cores.join();
-        self.holds.shutdown();
         self.log.into_iter().for_each(AccessLog::shutdown);
     }
 }

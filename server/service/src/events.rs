@@ -66,6 +66,9 @@ tollgate_runtime::declare_events! {
         /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:
         /// Check `tollgate cluster status`, or `tollgate status` on an agent.
         pub(crate) LEDGER_OUT_OF_REACH = WARN "ledger_out_of_reach" [reason],
+        /// Envoy's ext_proc filter lacks a setting, so a request was denied or may be charged for
+        /// Envoy's own error. Action: Add the setting that `error` names.
+        pub(crate) EXT_PROC_SETTINGS = WARN "ext_proc_settings" [error, number],
         /// Envoy's call at the end of a request has an unknown key, so the request was charged its
         /// estimate. Action: Compare Envoy's configuration with the recipe of this version.
         pub(crate) SETTLEMENT_INVALID = WARN "settlement_invalid" [error, number],

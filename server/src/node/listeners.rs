@@ -10,7 +10,7 @@ use tollgate_admin::listener::{Admin, AdminConnections};
 use tollgate_admin::{Api, ClusterAdmin, SocketServer};
 use tollgate_admin_api::socket::AdminSocket;
 use tollgate_config::Config;
-use tollgate_edge_host::DecidedBy;
+use tollgate_edge_host::{DecidedBy, HolderThread};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::{CertReloader, ManagedCert, Protocol, Tls, TlsAcceptor};
@@ -23,7 +23,7 @@ use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::host::Host;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::{self, AttachedEdges};
-use tollgate_service::grpc::Health;
+use tollgate_service::grpc::{ExtProc, Health};
 use tollgate_service::http::{Http1Bounds, HttpServer};
 use tollgate_telemetry::metrics;
 
@@ -90,6 +90,7 @@ pub(super) struct CallerCores {
     pub(super) decide: Option<Cores>,
     pub(super) http: Option<Cores>,
     pub(super) edge: Option<tollgate_edge_host::EdgeServer>,
+    holds: HolderThread,
 }
 
 /// The cores of the admin listener and socket.
@@ -121,7 +122,8 @@ impl Listeners {
         let decide_tls = acceptor("decide", &at.decide_tls, Protocol::H2)?;
         let edges =
             edges(config, &addresses.edge, |name, tls| acceptor(name, tls, Protocol::Either))?;
-        let edge = start_edge(config, &edges, &parts)?;
+        let holds = HolderThread::start(&parts.decider, parts.decided_by.clone())?;
+        let edge = start_edge(config, &edges, &parts, &holds)?;
         let decision_api = decision_api(config, &parts.decider, &parts.access);
         let edges = edge_control_service(config, &parts);
         let api = admin_api(config, &parts);
@@ -129,8 +131,9 @@ impl Listeners {
         let ListenerDeps { page, callers, operators, admin_socket, host, .. } = parts;
         let http_api = decision_api.for_listener(at.http_access());
         let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry));
+        let (api_copy, holder) = (decision_api.clone(), Arc::clone(&holds.holder));
         let services =
-            DecideServices { health, decision_api: decision_api.clone(), edges, budget, registry };
+            DecideServices { health, decision_api: api_copy, edges, budget, registry, holder };
         let decide = decide(config, &decider, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http = HttpServer {
@@ -149,13 +152,14 @@ impl Listeners {
         register(&api, addresses, socket.as_ref(), page_address, shares, &renewals);
         let ends = admin.draining.clone();
         let socket = socket.map(|it| SocketServer::start(it, admin.clone(), ends, admin_socket));
-        let limits = options("core", config.node.worker_count(), shares.decide);
+        let limits = decide_options(config, shares);
         let decide = addresses.decide.is_some().then(|| Cores::start_on(host, limits, decide));
         let http = addresses
             .http
             .is_some()
             .then(|| Cores::start(options("http", 1, shares.http), move |_| http.clone().boxed()));
-        let callers = CallerCores { decide: decide.transpose()?, http: http.transpose()?, edge };
+        let (decide, http) = (decide.transpose()?, http.transpose()?);
+        let callers = CallerCores { decide, http, edge, holds };
         let admin = Cores::start(admin_options(shares), move |_| admin.clone().boxed())?;
         let operators = AdminCores { admin, socket: socket.transpose()? };
         let page = page.map(|(_, acceptor)| acceptor);
@@ -176,6 +180,7 @@ impl CallerCores {
     pub(super) fn join(self) {
         self.decide.into_iter().chain(self.http).for_each(Cores::join);
         self.edge.into_iter().for_each(tollgate_edge_host::EdgeServer::join);
+        self.holds.shutdown();
     }
 }
 
@@ -271,6 +276,7 @@ fn start_edge(
     config: &Config,
     edges: &[tollgate_edge_host::EdgeListener],
     parts: &ListenerDeps,
+    holds: &HolderThread,
 ) -> anyhow::Result<Option<tollgate_edge_host::EdgeServer>> {
     if edges.is_empty() {
         return Ok(None);
@@ -282,6 +288,7 @@ fn start_edge(
         Options { drain_max: config.node.drain_timeout, ..options },
         &parts.decider,
         parts.decided_by.clone(),
+        Arc::clone(&holds.holder),
         &parts.callers,
     )?;
     Ok(Some(server))
@@ -302,6 +309,12 @@ fn edge_control_service(config: &Config, parts: &ListenerDeps) -> edge_control::
 
 const fn options(name: &'static str, count: usize, connections_max: usize) -> Options {
     Options { name, count, connections_max, eviction: EvictionPolicy::Idle, drain_max: DRAIN_MAX }
+}
+
+/// The streams of ext_proc last as long as their requests.
+fn decide_options(config: &Config, shares: FdShares) -> Options {
+    let drain_max = DRAIN_MAX.max(config.node.drain_timeout + ExtProc::CUT_TIME);
+    Options { drain_max, ..options("core", config.node.worker_count(), shares.decide) }
 }
 
 /// Any connection may be evicted, so probes always get in.

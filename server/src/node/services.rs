@@ -16,8 +16,9 @@ use tollgate_service::decide::Decider;
 use tollgate_service::decision_api::{self, DecisionApi, LeaseService};
 use tollgate_service::edge_control;
 use tollgate_service::grpc::{
-    ExtAuthz, GrpcServer, Health, Http2Bounds, RateLimit, Router, Services, Stopwatches,
+    ExtAuthz, ExtProc, GrpcServer, Health, Http2Bounds, RateLimit, Router, Services, Stopwatches,
 };
+use tollgate_service::holds::Holder;
 use tollgate_service::http::{DecideHttp, DecisionApiHttp};
 use tollgate_telemetry::activity::Api;
 
@@ -68,13 +69,14 @@ pub(super) struct DecideServices {
     pub(super) edges: edge_control::ControlService,
     pub(super) budget: MemoryBudget,
     pub(super) registry: Arc<Registry>,
+    pub(super) holder: Arc<Holder>,
 }
 
 /// Returns the factory of each decide core's gRPC server.
 pub(super) fn decide(
     config: &Config,
     decider: &Arc<Decider>,
-    DecideServices { health, decision_api, edges, budget, registry }: DecideServices,
+    DecideServices { health, decision_api, edges, budget, registry, holder }: DecideServices,
     acceptor: TlsAcceptor,
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
@@ -90,7 +92,9 @@ pub(super) fn decide(
     let gate =
         (!config.listeners.decide_anonymous).then(|| decision_api.gate(edge_tokens.collect()));
     let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
+    let processor = ExtProc::new(decider, Arc::clone(&registry), holder, config.node.drain_timeout);
     let services = Services {
+        processor,
         rate_limit,
         authorize_api,
         authorization,

@@ -38,7 +38,7 @@ steps:
   - {bill: /flat-edited, model: json, headers: {content-type: text/plain}, needs: edge_replies, expect: {fixed: 0}}
   - {bill: /gone-flat, model: json, needs: refunds, expect: {fixed: 0, settled: "*not_sent"}}
   - {bill: /priced-denied, model: json, needs: ends, expect: &free {fixed: 0, by_status: 0, by_member: 0, by_header: 0, by_tokens: 0}}
-  - {bill: /priced, model: json, body: [], needs: edge_replies, expect: *free}
+  - {bill: /priced, model: json, body: [], needs: prompt_reading, expect: *free}
   - {bill: /masked, model: json, headers: {x-goog-fieldmask: candidates}, needs: ends, expect: {by_tokens: 0}}
   - {bill: /gone-priced, model: json, needs: ends, expect: *free}
   # The upstream fails before any output.
@@ -53,13 +53,13 @@ steps:
   - {bill: /late-priced, model: hang, headers: {grpc-timeout: 800m}, needs: unanswered, expect: *unanswered}
   - {bill: /priced, model: wait, until: delta, needs: prompts, expect: &stopped {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 11, settled: "*approximated estimated=true"}}
   - {bill: /priced, model: cut, needs: prompts, expect: *stopped}
-  - {bill: /priced, model: finish, until: finish_reason, then: leave_and_finish, needs: prompts, expect: {fixed: 5, by_status: 10, by_member: 20, by_header: 7, by_tokens: 30}}
+  - {bill: /priced, model: finish, until: finish_reason, then: leave_and_finish, needs: reading_on, expect: {fixed: 5, by_status: 10, by_member: 20, by_header: 7, by_tokens: 30}}
   - {bill: /priced, model: wait, until: delta, body: {reasoning_effort: high}, needs: ends, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100}}
   # A success without the values.
   - {bill: /priced, model: "200", needs: ends, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100, settled: "*no_usage estimated=true"}}
   - {bill: /priced, model: long, needs: missing_usage, expect: {by_tokens: 160}}
   - {bill: /background, model: "200", body: {background: true, max_output_tokens: 8000}, needs: background, expect: {by_tokens: 8000}}
-  - {bill: /background, model: headers, body: {background: true, max_output_tokens: 8000}, needs: edge_replies, expect: {by_tokens: 8000}}
+  - {bill: /background, model: headers, body: {background: true, max_output_tokens: 8000}, needs: prompt_reading, expect: {by_tokens: 8000}}
   - {bill: /background, model: "200", body: {background: true, max_tokens: 1}, needs: background, expect: {by_tokens: 0}}
   # The price is that of the admission.
   - bill: /repriced

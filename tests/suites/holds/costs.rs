@@ -98,21 +98,23 @@ pub(super) const ENDS: [(&str, &str, u64); 9] = [
     ("/member", "json", 17),
 ];
 
+/// Further ends, of proxies that show Tollgate both bodies.
+pub(super) const ENDS_WITH_PROMPT: [(&str, &str, u64); 9] = [
+    ("/chat", "stream", TOKENS),
+    ("/gone", "json", 0),
+    ("/late", "hang", 0),
+    ("/chat", "headers", 0),
+    ("/chat", "wait", 1),
+    ("/chat", "failed", 3),
+    ("/chat", "cut_json", 1),
+    ("/chat", "cut_long_json", 500),
+    ("/own", "json", 202),
+];
+
 #[tokio::test]
 async fn each_end_is_settled_once() -> anyhow::Result<()> {
-    let own = [
-        ("/chat", "stream", TOKENS),
-        ("/gone", "json", 0),
-        ("/late", "hang", 0),
-        ("/chat", "wait", 1),
-        ("/chat", "failed", 3),
-        ("/chat", "cut_json", 1),
-        ("/chat", "cut_long_json", 500),
-        ("/trailer", "json", 9),
-        ("/own", "json", 202),
-    ];
-    at_both_edges(async |_, node, edge| expect_costs(node, edge, &[&ENDS[..], &own].concat()).await)
-        .await
+    let all = [&ENDS[..], &ENDS_WITH_PROMPT, &[("/trailer", "json", 9)]].concat();
+    at_both_edges(async |_, node, edge| expect_costs(node, edge, &all).await).await
 }
 
 #[tokio::test]
@@ -129,7 +131,7 @@ async fn sequential_streams_pass_unchanged() -> anyhow::Result<()> {
     .await
 }
 
-async fn open_websocket(edge: SocketAddr, action: &str) -> anyhow::Result<TcpStream> {
+pub(super) async fn open_websocket(edge: SocketAddr, action: &str) -> anyhow::Result<TcpStream> {
     let mut socket = TcpStream::connect(edge).await?;
     let head = "GET /login HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket";
     socket.write_all(format!("{head}\r\nx-do: {action}\r\n\r\n").as_bytes()).await?;

@@ -4,6 +4,7 @@ mod bills;
 mod cluster;
 mod costs;
 mod debt;
+pub(crate) mod ext_proc;
 pub(crate) mod model;
 pub(crate) mod proxies;
 mod renames;

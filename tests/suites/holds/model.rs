@@ -50,6 +50,7 @@ pub(crate) struct Seen {
     /// A retry repeats its request's ID.
     pub(crate) request_ids: HashSet<String>,
     pub(crate) last_head: String,
+    pub(crate) last_body: Vec<u8>,
 }
 
 impl Model {
@@ -100,8 +101,8 @@ async fn serve(
     while !head.ends_with("\r\n\r\n") {
         anyhow::ensure!(stream.read_line(&mut head).await? > 0);
     }
-    let mut body = vec![0; header(&head, "content-length").map_or(Ok(0), str::parse)?];
-    stream.read_exact(&mut body).await?;
+    let body = read_body(&mut stream, &head).await?;
+    seen.lock().last_body.clone_from(&body);
     let id = seen.lock().add(stream.get_ref().as_fd().try_clone_to_owned()?.into(), &head);
     let action = header(&head, "x-do").unwrap_or("json");
     let (first, last) =
@@ -115,6 +116,23 @@ async fn serve(
     }
     seen.lock().open.remove(&id);
     Ok(stream.write_all(last.as_bytes()).await?)
+}
+
+async fn read_body(stream: &mut BufReader<TcpStream>, head: &str) -> anyhow::Result<Vec<u8>> {
+    let mut body = vec![0; header(head, "content-length").map_or(Ok(0), str::parse)?];
+    stream.read_exact(&mut body).await?;
+    while header(head, "transfer-encoding").is_some() {
+        let mut line = String::new();
+        stream.read_line(&mut line).await?;
+        let mut chunk = vec![0; usize::from_str_radix(line.trim(), 16)?];
+        stream.read_exact(&mut chunk).await?;
+        stream.read_line(&mut line).await?;
+        if chunk.is_empty() {
+            break;
+        }
+        body.extend(chunk);
+    }
+    Ok(body)
 }
 
 fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {

@@ -27,6 +27,7 @@ use super::scenario::{data_dir, merge, read};
 use crate::auth::session_service::SessionService;
 use crate::cluster::feature_levels::{NEW, wait_level};
 use crate::edge::standalone::StandaloneEdge;
+use crate::holds::ext_proc::Recipe;
 
 /// The bound of every wait, sized for a busy machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,6 +54,8 @@ pub(super) enum Kind {
     Edge,
     /// Envoy with ext_authz before a single node.
     Envoy,
+    /// Envoy with ext_proc before a single node.
+    ExtProc,
     /// Forward auth at the agent of a cluster.
     Agent,
     /// A service that calls `Authorize` at a cluster, each time at two members.
@@ -151,7 +154,9 @@ impl Deployment {
                 fs::write(self.dir.path().join("edge.yaml"), file)?;
                 Front::Edge(StandaloneEdge::start(&self.dir, &[]).await?)
             }
-            Kind::Envoy => Front::Envoy(start_envoy(nodes[0], self.upstream.address()).await?),
+            Kind::Envoy | Kind::ExtProc => {
+                Front::Envoy(start_envoy(self.kind, nodes[0], self.upstream.address()).await?)
+            }
             Kind::Agent => {
                 let keys = ", max_staleness: 0s, \
                             http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
@@ -246,11 +251,11 @@ impl Deployment {
         }
     }
 
-    /// Kills the proxy of this turn. A single node starts again.
+    /// Kills the process that follows this turn's request. A single node starts again.
     pub(super) async fn kill_proxy(&mut self, turn: usize) -> anyhow::Result<()> {
         match (&mut self.front, &mut self.nodes) {
             (Front::Edge(edge), _) => edge.process.kill()?,
-            (Front::Envoy(_), _) => self.models.envoy = None,
+            (Front::Envoy(_), _) if self.kind == Kind::Envoy => self.models.envoy = None,
             (_, Nodes::Cluster(cluster)) => cluster.kill(NAMES[turn % NAMES.len()])?,
             (_, Nodes::Single(node)) => {
                 node.kill()?;
@@ -280,7 +285,7 @@ impl Deployment {
 
 impl Nodes {
     async fn start(kind: Kind, sections: &str) -> anyhow::Result<Self> {
-        if matches!(kind, Kind::Node | Kind::Envoy | Kind::Api) {
+        if matches!(kind, Kind::Node | Kind::Envoy | Kind::ExtProc | Kind::Api) {
             let builder = Tollgate::builder().node("data_dir: data").edge(EDGE_KEYS);
             let builder = builder.decide(PERMISSIONS).http(PERMISSIONS).sections(sections);
             return Ok(Self::Single(Box::new(builder.start().await?)));
@@ -317,12 +322,16 @@ impl Nodes {
 }
 
 /// Envoy reports a connection's address, so scenarios set theirs by the PROXY protocol.
-async fn start_envoy(node: SocketAddr, upstream: SocketAddr) -> anyhow::Result<Envoy> {
+async fn start_envoy(kind: Kind, node: SocketAddr, upstream: SocketAddr) -> anyhow::Result<Envoy> {
     let binary = binary_or_skip("matrix")?.context("no Envoy")?;
-    let bootstrap = Bootstrap::new(node, upstream, "none").with_timeout(TIMEOUT);
-    let with_request_body = Some(json!({"max_request_bytes": 128 << 10, "pack_as_bytes": true}));
-    let filter = ExtAuthz { with_request_body, ..ExtAuthz::default() };
-    let mut bootstrap = bootstrap.ext_authz(filter).json();
+    let mut bootstrap = if kind == Kind::ExtProc {
+        Recipe::new(&[node], upstream)?.0
+    } else {
+        let with_request_body =
+            Some(json!({"max_request_bytes": 128 << 10, "pack_as_bytes": true}));
+        let filter = ExtAuthz { with_request_body, ..ExtAuthz::default() };
+        Bootstrap::new(node, upstream, "none").with_timeout(TIMEOUT).ext_authz(filter).json()
+    };
     let filter =
         "type.googleapis.com/envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol";
     bootstrap["static_resources"]["listeners"][0]["listener_filters"] =

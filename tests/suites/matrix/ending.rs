@@ -15,6 +15,7 @@ use tollgate_tests::wait::{self, Probe};
 use super::deployment::{Deployment, Kind, TIMEOUT};
 use super::request::PreparedRequest;
 use super::service::ServiceCall;
+use crate::holds::ext_proc::Recipe;
 use crate::holds::model::Model;
 use crate::holds::proxies::recipe;
 use crate::yaml;
@@ -68,9 +69,14 @@ impl ModelServers {
     }
 
     /// Starts the manual's recipe, with routes for the paths that begin with `/gone` and `/late`.
-    async fn envoy_address(&mut self, node: SocketAddr) -> anyhow::Result<SocketAddr> {
+    async fn envoy_address(&mut self, kind: Kind, node: SocketAddr) -> anyhow::Result<SocketAddr> {
         if let Some(envoy) = &self.envoy {
             return Ok(envoy.address());
+        }
+        if kind == Kind::ExtProc {
+            let recipe = Recipe::new(&[node], self.model.address)?;
+            let envoy = recipe.with_failing_routes(self.gone.address()?)?.start().await?;
+            return Ok(self.envoy.insert(envoy).address());
         }
         let resources = |upstream| {
             yaml::document(&recipe(node, upstream).replace("key: authorization", "key: unused"))
@@ -143,9 +149,9 @@ impl Ending {
                     .await?;
                 return Ok(None);
             }
-            Kind::Envoy => {
+            Kind::Envoy | Kind::ExtProc => {
                 let node = deployment.api_addresses(turn).decide;
-                deployment.models.envoy_address(node).await?
+                deployment.models.envoy_address(deployment.kind, node).await?
             }
             _ => deployment.route_address(turn),
         };

@@ -68,6 +68,14 @@ async fn envoy_passes_every_scenario() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn ext_proc_passes_every_scenario() -> anyhow::Result<()> {
+    if binary_or_skip("matrix::ext_proc_passes_every_scenario")?.is_none() {
+        return Ok(());
+    }
+    run(Kind::ExtProc).await
+}
+
+#[tokio::test]
 async fn agent_passes_every_scenario() -> anyhow::Result<()> {
     run(Kind::Agent).await
 }

@@ -124,7 +124,7 @@ impl<'a> PreparedRequest<'a> {
         }
         headers.push(("host", self.host));
         let mut stream = TcpStream::connect(address).await?;
-        if deployment.kind == Kind::Envoy {
+        if matches!(deployment.kind, Kind::Envoy | Kind::ExtProc) {
             let line = match self.from {
                 IpAddr::V4(_) => format!("PROXY TCP4 {from} 127.0.0.1 1 1\r\n"),
                 IpAddr::V6(_) => format!("PROXY TCP6 {from} ::1 1 1\r\n"),

@@ -211,7 +211,7 @@ impl<'a> Runner<'a> {
             Then::Leave => drop(stream),
             Then::LeaveAndFinish => {
                 drop(stream);
-                if self.deployment.kind != Kind::Envoy {
+                if !matches!(self.deployment.kind, Kind::Envoy | Kind::ExtProc) {
                     self.deployment.models.model.finish();
                 }
             }

@@ -62,7 +62,7 @@ const PANELS: &[Panel] = &[
     Panel {
         kind: TimeSeries,
         title: "Authorizations",
-        description: "Authorization results of ext_authz, forward auth and the edge.",
+        description: "Authorization results of ext_authz, ext_proc, forward auth and the edge.",
         unit: PerSecond,
         queries: &[(
             "{{result}}",

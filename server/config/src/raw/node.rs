@@ -19,8 +19,8 @@ pub(crate) struct RawNode {
     ///
     /// See `docs/operations.md#shutdown`.
     pub(crate) shutdown_delay: Millis<0, { 10 * MINUTE }, { 5 * SECOND }>,
-    /// Time for which the edge's requests, streams and WebSockets may finish after `shutdown_delay`
-    /// or a hot restart. Default: 10s.
+    /// Time for which the requests, streams and WebSockets of the edge and of ext_proc may finish
+    /// after `shutdown_delay` or a hot restart. Default: 10s.
     pub(crate) drain_timeout: Millis<0, DAY, { 10 * SECOND }>,
     /// Directory in which a single node stores API keys, clients and counters, relative to this
     /// file. Default: none.

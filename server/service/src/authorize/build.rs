@@ -44,6 +44,7 @@ pub fn authorization(
         authorizer,
         body_readers: table.routes.iter().filter_map(|(_, route)| reader(route)).collect(),
         hashes: table.routes.iter().map(|(_, route)| hash(route)).collect(),
+        settings: table.routes.iter().map(|(_, it)| (Arc::clone(&it.id), it.into())).collect(),
         denial_formats: DenialFormats::new(&table),
         table,
         version: Arc::clone(&config.version),

@@ -185,8 +185,8 @@ impl AuthzService {
         after_delay(response, delay).await
     }
 
-    /// The same for a call of `Authorize`, which was validated under `active`.
-    pub(crate) async fn check_for_code<R>(
+    /// The same for a call of `Authorize` or ext_proc, whose other steps use `active` too.
+    pub(crate) async fn check_under<R>(
         &self,
         active: &ActiveConfig,
         request: &AuthRequest<'_>,

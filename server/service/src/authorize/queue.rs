@@ -3,12 +3,10 @@
 //! The request's bill stays open while it waits. If its call ends first, the bill is voided and its
 //! holds are cancelled.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::sleep;
 use tollgate_core::command::{HoldAction, HoldUpdate};
 use tollgate_core::key::ReservationId;
 use tollgate_core::time::Monotonic;
@@ -68,19 +66,8 @@ impl Queue {
         hold: Option<ReservationId>,
     ) -> bool {
         let mut hold = HoldGuard { decider, id: hold };
-        let due = sleep(delay);
-        let due_at = due.deadline();
-        let too_late = async {
-            self.draining.started().await;
-            // The other half is for the response, and for saving the refunds.
-            if due_at <= sleep(self.drain_timeout / 2).deadline() {
-                pending::<()>().await;
-            }
-        };
-        tokio::select! {
-            biased;
-            () = due => {}
-            () = too_late => return false,
+        if !self.draining.delay(delay, self.drain_timeout).await {
+            return false;
         }
         hold.id = None;
         if let Some(bill) = place.bill.take() {

@@ -123,8 +123,7 @@ impl AuthorizeApi {
             response = response::build(message, &request, ids.as_ref(), &mut result);
             result.ticket
         };
-        let ticket =
-            self.service.check_for_code(&active, &request, call, ids.as_ref(), respond).await;
+        let ticket = self.service.check_under(&active, &request, call, ids.as_ref(), respond).await;
         match ticket {
             Some(ticket) if response.hold.is_some() && !ticket.estimates.is_empty() => {
                 let limits = active.authorization.authorizer.limits(&response.route);

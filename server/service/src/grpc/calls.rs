@@ -19,6 +19,7 @@ use http::{Request, Response};
 use tollgate_admin_api::role::PermissionSet;
 use tollgate_edge::OpenBodies;
 use tollgate_listen::budget::MeteredBody;
+use tollgate_proto::ext_proc::PROCESS;
 use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_registry::access::Gate;
 use tollgate_runtime::boxed::pin_in_place;
@@ -184,6 +185,9 @@ impl Handlers {
             return self.send(responder, response);
         }
         let path = head.uri.path();
+        if path == PROCESS {
+            return self.process(Call { head, body, responder });
+        }
         let (refuse, timeout) = (refuser_for(path), CallTimeout::for_path(path));
         if let Some(origin) = self.origin.filter(|_| NEED_ORIGIN.contains(&path)) {
             head.extensions.insert(origin);
@@ -216,7 +220,20 @@ impl Handlers {
         self.executor.spawn(call, timeout);
     }
 
-    /// Fails a call with a status; one of ext_authz gets a denial.
+    /// Serves a stream of ext_proc, in a task.
+    fn process(&self, mut call: Call) {
+        let permit = match self.executor.reserve_stream() {
+            Ok(permit) => permit,
+            Err(error) => return self.refuse(call, error.into()),
+        };
+        // The caller may be gone.
+        let Ok(sender) = call.responder.open() else { return };
+        let body = call.body.into_streamed(&self.bodies, &call.head.headers);
+        let stream = Arc::clone(&self.router.processor).serve(&call.head.headers, body, sender);
+        self.executor.spawn_stream(stream, permit);
+    }
+
+    /// Fails a call with a status; one of ext_authz or ext_proc gets a denial.
     fn refuse(&self, call: Call, status: Status) {
         let Call { head, responder, .. } = call;
         let rejection = reject_non_grpc(&head.method, &head.headers);

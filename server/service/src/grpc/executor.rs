@@ -25,6 +25,9 @@ use crate::decision_api::STREAM_IDLE_MAX;
 /// Memory of a pending call besides its message: 16 KiB of head and its own state.
 const CALL_BYTES: usize = 16 * 1_024;
 
+/// Memory of a stream that follows one HTTP request, and keeps no head.
+const STREAM_BYTES: usize = 8 * 1_024;
+
 /// Calls of each connection that may wait outside the budget: a caller with one or two in flight is
 /// served whatever others hold. The bound on connections bounds these, too.
 const FREE_CALLS: u32 = 2;
@@ -147,10 +150,24 @@ impl CallExecutor {
         tokio::task::spawn_local(self.task(call, timeout));
     }
 
+    /// Makes room for a stream that lasts as long as its HTTP request, and has its own timeouts.
+    pub(super) fn reserve_stream(&self) -> Result<Box<WaitState>, BudgetError> {
+        let waiting = self.wait(STREAM_BYTES)?;
+        let in_use = Some(self.0.connection.start_request());
+        Ok(Box::new(WaitState { _waiting: waiting, _in_use: in_use, timer: None }))
+    }
+
+    /// Like [`Self::spawn`], in the room of [`Self::reserve_stream`].
+    #[expect(clippy::disallowed_methods, reason = "a stream ends with its connection")]
+    pub(super) fn spawn_stream(&self, call: impl Future + 'static, wait: Box<WaitState>) {
+        let (calls, timeout) = (self.clone(), CallTimeout::Never);
+        tokio::task::spawn_local(CallTask { call, calls, timeout, wait: Some(wait) });
+    }
+
     /// Counts one more call as waiting until the result is dropped.
-    fn wait(&self) -> Result<WaitGuard, BudgetError> {
+    fn wait(&self, bytes: usize) -> Result<WaitGuard, BudgetError> {
         let Shared { waiting, budget, .. } = &*self.0;
-        let held = (waiting.get() >= FREE_CALLS).then(|| budget.acquire(CALL_BYTES)).transpose()?;
+        let held = (waiting.get() >= FREE_CALLS).then(|| budget.acquire(bytes)).transpose()?;
         waiting.update(|waiting| waiting + 1);
         Ok(WaitGuard { calls: self.clone(), _held: held })
     }
@@ -190,7 +207,7 @@ pin_project! {
 }
 
 /// The state of a pending call.
-struct WaitState {
+pub(super) struct WaitState {
     _waiting: WaitGuard,
     _in_use: Option<RequestGuard>,
     timer: Option<Pin<Box<Sleep>>>,
@@ -213,7 +230,7 @@ impl<F: Future> Future for CallTask<F> {
         let wait = match this.wait {
             Some(wait) => wait,
             None => {
-                let Ok(waiting) = this.calls.wait() else { return Poll::Ready(()) };
+                let Ok(waiting) = this.calls.wait(CALL_BYTES) else { return Poll::Ready(()) };
                 let length = match this.timeout {
                     CallTimeout::Fixed => Some(this.calls.0.wait_max),
                     CallTimeout::Idle(length) => Some(*length),

@@ -1,4 +1,4 @@
-//! Denies ext_authz calls that fail before evaluation: too long, malformed, truncated or over
+//! Denies ext_authz and ext_proc calls that fail before evaluation: too long, malformed, truncated or over
 //! budget.
 //!
 //! With `failure_mode_allow`, Envoy allows a request whose check ends in an error. A client that
@@ -10,7 +10,9 @@ use http_body_util::{BodyExt as _, Full};
 use tollgate_auth::Denial;
 use tollgate_auth::reasons;
 use tollgate_proto::Encoder;
+use tollgate_proto::ext_proc::PROCESS;
 use tollgate_registry::access::AccessError;
+use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -29,6 +31,8 @@ pub(super) type RefuseFn = fn(Status) -> Response<Body>;
 pub(super) fn refuser_for(path: &str) -> RefuseFn {
     if path.starts_with(AUTHORIZATION) {
         |status| deny_on_error(status.into_http())
+    } else if path == PROCESS {
+        |_| deny_stream(&Denial::new(reasons::NO_ROOM))
     } else {
         Status::into_http
     }
@@ -38,6 +42,8 @@ pub(super) fn refuser_for(path: &str) -> RefuseFn {
 pub(super) fn refuse_caller(path: &str, error: AccessError) -> Response<Body> {
     if path.starts_with(AUTHORIZATION) {
         deny(&Denial::new(reasons::PROXY_REFUSED))
+    } else if path == PROCESS {
+        deny_stream(&Denial::new(reasons::PROXY_REFUSED))
     } else {
         Status::from(DecisionApiError::from(error)).into_http()
     }
@@ -60,9 +66,18 @@ pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
 }
 
 fn deny(denied: &Denial) -> Response<Body> {
-    metrics::count_unevaluated(denied.kind);
+    metrics::count_unevaluated(Api::ExtAuthz.name(), denied.kind);
+    respond(denial_frame(denied))
+}
+
+fn deny_stream(denied: &Denial) -> Response<Body> {
+    metrics::count_unevaluated(Api::ExtProc.name(), denied.kind);
+    respond(super::ext_proc::denial_frame(denied))
+}
+
+fn respond(frame: Bytes) -> Response<Body> {
     let trailers = async { Some(Ok(frame::ok_trailers())) };
-    let body = Full::new(denial_frame(denied)).with_trailers(trailers);
+    let body = Full::new(frame).with_trailers(trailers);
     frame::response_head(HeaderMap::new()).map(|()| Body::new(body))
 }
 

@@ -1,6 +1,7 @@
 //! A router for tests, and a client of its connection.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use h2::SendStream;
@@ -10,6 +11,7 @@ use tokio::net::UnixStream;
 use tokio::runtime::LocalOptions;
 use tokio::task::JoinSet;
 use tollgate_admin_api::role::{ListenerPermissions, PermissionSet};
+use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::TlsAcceptor;
@@ -28,6 +30,7 @@ use crate::authorize_api::AuthorizeApi;
 use crate::decide::Decider;
 use crate::decision_api::{DecisionApi, LeaseService, Shared};
 use crate::edge_control;
+use crate::holds::Holder;
 
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
@@ -65,12 +68,15 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
         clock,
         draining: draining.clone(),
     });
+    let holder = Arc::new(Holder::new(&decider, true, KeySecret::new([1; 16])));
+    let processor = ExtProc::new(&decider, Registry::none(), holder, Duration::ZERO);
     let shared = Shared { decider, access, bounds: BOUNDS };
     let registry = Registry::none();
     let decision_api = DecisionApi::new(shared, listener);
     let leases = LeaseService::new(decision_api.clone(), Arc::default());
     let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
     let services = Services {
+        processor,
         rate_limit,
         authorize_api,
         authorization,

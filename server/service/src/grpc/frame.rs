@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 pub(super) const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// The flag for compression, and the message's length.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 
 /// The message of a frame that holds exactly one, uncompressed.
 pub(super) fn single_message(frame: &[u8]) -> Option<&[u8]> {

@@ -8,6 +8,7 @@ mod cork;
 mod deadline;
 mod drain_body;
 mod executor;
+mod ext_proc;
 mod fail_closed;
 #[cfg(test)]
 mod fixture;
@@ -31,6 +32,7 @@ pub use tollgate_listen::drain::ConnectionAge;
 pub use authorization::ExtAuthz;
 pub use connection::{GrpcServer, Http2Bounds};
 pub use executor::CallExecutor;
+pub use ext_proc::ExtProc;
 pub use health::{Health, SERVICE_NAME};
 pub use ratelimit::RateLimit;
 pub use router::{Router, Services, Stopwatches};

@@ -67,6 +67,11 @@ impl Responder {
         stream.send_trailers(frame::ok_trailers())
     }
 
+    /// Starts a response whose messages the caller sends.
+    pub(super) fn open(&mut self) -> Result<SendStream<Bytes>, h2::Error> {
+        self.0.send_response(frame::response_head(HeaderMap::new()), false)
+    }
+
     /// Sends a response of `tonic`.
     pub(super) async fn send(&mut self, response: Response<Body>) -> Result<(), h2::Error> {
         let (head, mut body) = response.into_parts();
@@ -98,7 +103,11 @@ impl Responder {
     }
 }
 
-async fn send_data(stream: &mut SendStream<Bytes>, data: Bytes) -> Result<(), h2::Error> {
+/// Sends once the peer's window has room.
+pub(super) async fn send_data(
+    stream: &mut SendStream<Bytes>,
+    data: Bytes,
+) -> Result<(), h2::Error> {
     // One byte: a larger claim would hold the connection's window while it waits.
     stream.reserve_capacity(1);
     let has_window = poll_fn(|cx| {

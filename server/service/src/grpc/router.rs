@@ -37,6 +37,7 @@ use tower::Service;
 use super::check_exchange::CheckExchange;
 use super::drain_body::DrainBody;
 use super::executor::{CHECK_STREAM, DECIDE_STREAM, EXCHANGE};
+use super::ext_proc::{ExtProc, Processor};
 use super::fail_closed::{AUTHORIZATION, deny_on_error};
 use super::timeout_body::TimeoutBody;
 use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
@@ -67,6 +68,7 @@ pub struct Router {
     /// The first match wins.
     routes: Arc<[Route]>,
     unary: UnaryServices,
+    pub(super) processor: Arc<Processor>,
 }
 
 /// The latency timers of one core.
@@ -87,6 +89,8 @@ pub struct Services {
     pub rate_limit: RateLimit,
     /// Envoy's external authorization.
     pub authorization: ExtAuthz,
+    /// Envoy's external processing.
+    pub processor: ExtProc,
     /// The decision API.
     pub decision_api: DecisionApi,
     /// Authorization for services' own code.
@@ -119,6 +123,7 @@ impl Router {
             authorize_api_stopwatch: stopwatches.decision_api.clone(),
             message_bytes_max: bytes_max,
         };
+        let processor = Arc::new(Processor::new(services.processor, draining.clone()));
         let decider = Arc::clone(&services.decision_api.shared.decider);
         let health = services.health.max_decoding_message_size(bytes_max);
         let holds = HoldsServer::new(HoldService(Arc::clone(&decider)))
@@ -158,7 +163,7 @@ impl Router {
             authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),
             health_route(health, decider, registry, draining),
         ];
-        Self { routes: encoded.into_iter().chain(routes).collect(), unary }
+        Self { routes: encoded.into_iter().chain(routes).collect(), unary, processor }
     }
 
     /// The services that answer Envoy's calls without `tonic`.

@@ -2,17 +2,19 @@
 //!
 //! The first confirms that the request runs. A client may leave while the admission is on its way
 //! to Envoy, and such holds must expire soon and unspent. The second, at the stream's end, settles.
+//! After ext_proc, there is only a call for a request that ends before its output.
 
 use std::sync::Arc;
 
 use tollgate_auth::{ResponseCost, RouteLimit};
 use tollgate_core::command::{HoldAction, UpdateResult};
 use tollgate_core::descriptor::{Entry, Request};
+use tollgate_core::key::ReservationId;
 use tollgate_core::reservation::HOLD_TERM;
 use tollgate_nodes::tag_codec;
 use tollgate_usage::UnknownKeyError;
 
-use super::{Refund, RemoteHolds, SettledCost, Ticket};
+use super::{PENDING_KEY, PendingCosts, Refund, RemoteHolds, SettledCost, Ticket};
 use crate::decide::DecideError;
 use crate::error::CallError;
 use crate::finish_on_drop::FinishOnDrop;
@@ -42,6 +44,12 @@ impl RemoteHolds {
 
     async fn update_hold(self: &Arc<Self>, request: &Request<'_>) -> Result<(), CallError> {
         let entries = || request.descriptors.iter().flat_map(|it| it.entries).copied();
+        let value = |key| entries().find(|it| it.key == key).map(|it| it.value);
+        if let Some(pending) = value(PENDING_KEY).and_then(PendingCosts::parse) {
+            let id = pending.id;
+            let costs = pending.choose(value("sent") != Some("-"), value("flags").unwrap_or(""));
+            return self.settle_pending(id, &costs).await;
+        }
         let Some(entry) = entries().find(|it| [START_KEY, HOLD_KEY].contains(&it.key)) else {
             return Ok(());
         };
@@ -68,6 +76,20 @@ impl RemoteHolds {
             costs.map(drop).map_err(|error| CallError::Malformed(error.to_string()))
         }));
         settled.await
+    }
+
+    /// The processor settles the request too, a little later, so this needs no backlog.
+    async fn settle_pending(
+        &self,
+        id: ReservationId,
+        costs: &[SettledCost],
+    ) -> Result<(), CallError> {
+        match self.send(id, SettledCost::action(costs)).await {
+            UpdateResult::Applied(_) => self.reporter.settled(costs),
+            UpdateResult::Unknown => {}
+            UpdateResult::Failed => return Err(DecideError::TimedOut.into()),
+        }
+        Ok(())
     }
 
     /// Refunds a request that reached no upstream, by its receipt or its bill.

@@ -1,4 +1,4 @@
-//! Keeps the holds of an edge's running requests, and reports their ends, in batches.
+//! Keeps the holds of a process's running requests, and reports their ends, in batches.
 //!
 //! A request owns a [`Hold`], whose drop ends it, so no way in which a request ends leaks a slot.
 //! Updates are repeated until the ledger has taken them, or until expiry has made them needless.
@@ -307,6 +307,17 @@ impl Hold {
     pub fn set_costs(&mut self, costs: &[SettledCost]) {
         self.holder.reporter.settled(costs);
         self.stage = Stage::Running(SettledCost::action(costs));
+    }
+
+    /// Charges these costs after `delay`, unless another process has ended the holds by then.
+    pub(crate) fn settle_unless_ended(mut self, costs: &[SettledCost], delay: Duration) {
+        self.stage = Stage::Ended;
+        let mut state = self.holder.state.lock();
+        state.running.remove(&self.id);
+        self.holder.push(&mut state, self.id, SettledCost::action(costs), delay);
+        if let Some(end) = state.pending.last_mut() {
+            (end.has_costs, end.is_repeated) = (true, true);
+        }
     }
 }
 

@@ -28,7 +28,7 @@ pub struct Ticket {
 pub struct SettledCost {
     pub(super) limit: Arc<str>,
     /// The name of the hold.
-    stored_name: Arc<str>,
+    pub(super) stored_name: Arc<str>,
     pub(super) hits: u64,
     pub(super) basis: CostBasis,
 }
@@ -77,6 +77,15 @@ impl Ticket {
         Some((Self { id: id.parse().ok()?, estimates }, route))
     }
 
+    /// Whether one of the route's `limits` outside shadow mode needs the response's usage.
+    pub fn enforces_usage(&self, limits: &[RouteLimit]) -> bool {
+        limits.iter().any(|limit| {
+            !limit.is_shadow
+                && limit.response_cost().is_some_and(|cost| cost.usage.is_some())
+                && self.estimates.iter().any(|it| *it.limit == **limit.stored_name())
+        })
+    }
+
     /// The costs of the request by its route's `limits`. A limit that the route no longer has is
     /// left out, and so charged its estimate.
     pub fn costs(&self, limits: &[RouteLimit], response: &ResponseSummary) -> Vec<SettledCost> {
@@ -102,6 +111,15 @@ impl Ticket {
 }
 
 impl SettledCost {
+    /// These costs, for an access log.
+    pub fn describe(all: &[Self]) -> String {
+        all.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    }
+
+    pub(crate) const fn is_estimated(&self) -> bool {
+        self.basis.is_estimated()
+    }
+
     /// The update that charges these costs.
     pub fn action(all: &[Self]) -> HoldAction {
         let cost = |it: &Self| FinalCost {

@@ -17,7 +17,7 @@ use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
 use tollgate_edge::{BodyReader, DenialFormats, RouteTable};
 use tollgate_registry::{BlockTable, Registry};
 
-use super::ValueSources;
+use super::{RouteSettings, ValueSources};
 use crate::key_throttle::KeyThrottle;
 
 /// The active authorization state. The default denies everything.
@@ -33,6 +33,8 @@ pub struct Authorization {
     pub body_readers: HashMap<Arc<str>, Arc<BodyReader>>,
     /// The hash of each route's configuration, by id.
     pub hashes: HashMap<Arc<str>, Arc<str>>,
+    /// The settings of each route that ext_proc applies too, by id.
+    pub settings: HashMap<Arc<str>, RouteSettings>,
     /// Identifies the routes to other processes.
     pub version: Arc<RoutesVersion>,
     /// The proxies that a block must not contain.

@@ -6,6 +6,7 @@ mod client_terms;
 mod config_history;
 mod lag;
 mod publisher;
+mod route_settings;
 mod store;
 mod value_sources;
 
@@ -15,5 +16,6 @@ pub use self::client_terms::RecordUse;
 pub(crate) use self::config_history::{PreviousConfig, Replaced};
 pub(crate) use self::lag::Lag;
 pub use self::publisher::{FileConfig, Publisher, Update, XdsLimits};
+pub use self::route_settings::RouteSettings;
 pub use self::store::ConfigStore;
 pub use self::value_sources::ValueSources;

@@ -269,7 +269,7 @@ fn call_totals(statistics: &Statistics, api: Api) -> CallTotals {
         Api::Json => statistics.json.totals(),
         Api::Decision => statistics.decision_api.totals(),
         Api::ExtAuthz => statistics.authorization.totals(),
-        Api::ForwardAuth | Api::Authorize => CallTotals::default(),
+        Api::ForwardAuth | Api::Authorize | Api::ExtProc => CallTotals::default(),
         Api::Edge => statistics.edge.totals(),
     }
 }

@@ -36,6 +36,8 @@ tollgate_core::named_enum! {
         Edge = "edge",
         /// `Authorize`, which services call from their own code.
         Authorize = "authorize",
+        /// Envoy's external processing.
+        ExtProc = "ext_proc",
     }
 }
 

@@ -10,7 +10,7 @@ use crate::declare_metrics;
 declare_metrics! {
     /// Requests that were authorized or denied.
     AUTHORIZATIONS: Counter = "tollgate_authorizations_total" {
-        api: "`ext_authz`, `forward_auth`, `edge`, `authorize`",
+        api: "`ext_authz`, `ext_proc`, `forward_auth`, `edge`, `authorize`",
         result: "`allowed`, or the [denial's code](errors.md#denials)",
     };
     /// Requests that a `shadow_allow` policy would have denied.
@@ -99,9 +99,9 @@ impl AuthCounters {
     }
 }
 
-/// Counts an ext_authz call that was denied before evaluation.
-pub fn count_unevaluated(kind: DenialKind) {
-    counter!(AUTHORIZATIONS, "api" => "ext_authz", "result" => kind.code()).increment(1);
+/// Counts a call of Envoy that was denied before evaluation.
+pub fn count_unevaluated(api: &'static str, kind: DenialKind) {
+    counter!(AUTHORIZATIONS, "api" => api, "result" => kind.code()).increment(1);
 }
 
 /// Updates the API key and revocation gauges; `age` is the records' staleness.

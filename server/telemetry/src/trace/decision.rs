@@ -26,7 +26,9 @@ pub fn decision_span(
         Api::Rls => (RLS, SpanKind::Server),
         Api::ExtAuthz => (EXT_AUTHZ, SpanKind::Server),
         Api::Json | Api::Decision => ("tollgate.check", SpanKind::Server),
-        Api::ForwardAuth | Api::Authorize => ("tollgate.authorize", SpanKind::Server),
+        Api::ForwardAuth | Api::Authorize | Api::ExtProc => {
+            ("tollgate.authorize", SpanKind::Server)
+        }
         Api::Edge => ("tollgate.authorize", SpanKind::Internal),
     };
     let mut attributes = vec![

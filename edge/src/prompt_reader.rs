@@ -1,0 +1,102 @@
+//! Shows a request to a language model to its meter, and makes a chat stream report its usage.
+//!
+//! It ignores the media type, as many servers do. Its caller reads the body.
+
+use http::HeaderMap;
+use tollgate_core::response::UsageFormat;
+
+use crate::buffer::{BufferedBody, Encoding, decompress};
+use crate::codes;
+use crate::failure::EdgeError;
+use crate::meter::Meter;
+use crate::transform::{TransformError, strip_body_headers};
+
+const UNCAPPED: EdgeError =
+    EdgeError::new(codes::UNMETERED_REQUEST, "a background request must set `max_output_tokens`");
+const UNMETERED_UPGRADE: EdgeError = EdgeError::new(
+    codes::UNMETERED_REQUEST,
+    "cannot count the tokens of a WebSocket; use HTTP requests",
+);
+
+/// Reads the prompt of one request.
+#[derive(Clone, Copy, Debug)]
+pub struct PromptReader {
+    format: UsageFormat,
+    asks: bool,
+    /// A member of the body could switch the usage off, so an unreadable body is refused.
+    is_strict: bool,
+}
+
+impl PromptReader {
+    /// The longest body that is buffered only to approximate its prompt.
+    pub const OPTIONAL_BYTES_MAX: u64 = 1 << 20;
+
+    /// With `may_ask`, it sets `include_usage`. `is_enforced` is false for limits in shadow mode.
+    pub fn new(format: UsageFormat, may_ask: bool, is_enforced: bool) -> Self {
+        let asks = may_ask && format == UsageFormat::OpenAiChat;
+        Self { format, asks, is_strict: (asks || format.has_background_mode()) && is_enforced }
+    }
+
+    /// Whether to read the body of a request. `is_cheap` is asked about one that could do without.
+    ///
+    /// # Errors
+    /// The response to a request whose tokens cannot be counted.
+    pub fn needs_body(
+        self,
+        headers: &HeaderMap,
+        is_upgrade: bool,
+        is_cheap: impl FnOnce() -> bool,
+    ) -> Result<bool, EdgeError> {
+        if self.is_strict && self.format.has_background_mode() && is_upgrade {
+            return Err(UNMETERED_UPGRADE);
+        }
+        match Encoding::from_headers(headers) {
+            Err(error) if self.is_strict => Err(error.into()),
+            Err(_) => Ok(false),
+            Ok(_) if self.asks || self.is_strict => Ok(true),
+            Ok(encoding) => Ok(encoding == Encoding::Identity && is_cheap()),
+        }
+    }
+
+    /// Reads a body of at most `bytes_max`, and returns whether it has changed it.
+    ///
+    /// # Errors
+    /// As for [`Self::needs_body`].
+    pub fn read(
+        self,
+        body: &mut BufferedBody,
+        bytes_max: u64,
+        headers: &mut HeaderMap,
+        meter: &Meter,
+    ) -> Result<bool, EdgeError> {
+        if body.bytes.is_empty() {
+            return Ok(false);
+        }
+        let encoding = Encoding::from_headers(headers)?;
+        *body = decompress(body.take(), encoding, bytes_max)?;
+        let read = tollgate_usage::read_prompt(self.format, &body.bytes).and_then(|prompt| {
+            Ok((prompt, if self.asks { tollgate_usage::ask_for_usage(&body.bytes)? } else { None }))
+        });
+        let edited = match read {
+            Ok((it, _)) if self.is_strict && it.is_background && it.output_cap.is_none() => {
+                return Err(UNCAPPED);
+            }
+            Ok((prompt, edited)) => {
+                meter.set_prompt(prompt);
+                edited
+            }
+            // No server reads a multipart upload as JSON.
+            Err(_) if body.bytes.starts_with(b"--") || !self.is_strict => None,
+            Err(_) => return Err(TransformError::Json.to_request_error()),
+        };
+        let is_changed = edited.is_some() || encoding != Encoding::Identity;
+        if is_changed {
+            strip_body_headers(headers);
+        }
+        if let Some(edited) = edited {
+            *body = body.take().replace(edited)?;
+            meter.hide_usage_event();
+        }
+        Ok(is_changed)
+    }
+}

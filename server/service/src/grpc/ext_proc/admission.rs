@@ -1,0 +1,299 @@
+//! Takes a request from its headers to its departure: body, decision, queue and prompt.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue};
+use tollgate_auth::{AuthRequest, Denial, Identity, reasons};
+use tollgate_core::limit::headers::is_list;
+use tollgate_edge::{BodyReading, EdgeError, PromptReader, RequestBody, strip_body_headers};
+use tollgate_proto::authorization::{CheckResponseView, HttpResponseView};
+use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed, Streamed};
+use tollgate_proto::ext_proc::{Direction, Head, HeaderEdits, Message};
+
+use super::Processor;
+use super::channel::{Channel, unreadable};
+use super::charges::{Charges, Owed};
+use super::head::{self, CallMetadata};
+use super::relay::Relay;
+use super::stop::{Stop, owned};
+use super::upload::Upload;
+use crate::authorize::{AuthzResult, response};
+use crate::holds::PENDING_KEY;
+use crate::snapshot::{ActiveConfig, RouteSettings};
+
+const NO_HEADERS: &str = "Envoy's ext_proc filter must have `request_header_mode: SEND`";
+const NO_MODES: &str =
+    "Envoy must be version 1.34 or later, and its ext_proc filter not in `observability_mode`";
+const NO_ADDRESS: &str = "`request_attributes` of Envoy's ext_proc filter must list source.address";
+const NO_BODY: &str = "this route reads the request body, which Envoy's ext_proc filter does not \
+    send in time; set `request_body_mode` to BUFFERED or FULL_DUPLEX_STREAMED";
+
+/// A request that Envoy holds back.
+pub(super) struct Admission<'a> {
+    processor: &'a Processor,
+    call: &'a CallMetadata,
+    head: &'a Head,
+    channel: &'a mut Channel,
+    charges: &'a mut Option<Box<Charges>>,
+    /// One configuration reads the body, decides, and prices the response.
+    active: Arc<ActiveConfig>,
+    upload: Upload,
+}
+
+/// The instructions for an allowed request.
+#[derive(Default)]
+struct Allowed {
+    request_edits: HeaderEdits,
+    /// The target without its credentials, if it had any.
+    target: Option<String>,
+    response_edits: HeaderEdits,
+    metadata: Vec<(String, String)>,
+    identity: Option<Arc<Identity>>,
+    settings: RouteSettings,
+    delay: Duration,
+}
+
+impl Admission<'_> {
+    /// Returns once Envoy was told to forward the request.
+    pub(super) async fn run(
+        processor: &Processor,
+        call: CallMetadata,
+        channel: &mut Channel,
+        charges: &mut Option<Box<Charges>>,
+    ) -> Result<Relay, Stop> {
+        let Message::Headers(Direction::Request, head) = channel.next().await? else {
+            return Err(processor.misconfigured(NO_HEADERS));
+        };
+        let modes = head.modes.ok_or_else(|| processor.misconfigured(NO_MODES))?;
+        if [modes.request, modes.response].contains(&BodySendMode::Grpc) {
+            return Err(unreadable());
+        }
+        // Any other spelling would hide a header from lookups.
+        if head.lines.iter().any(|(name, _)| name.bytes().any(|it| it.is_ascii_uppercase())) {
+            return Err(processor.refuse(&Denial::new(reasons::HEADER_NAME)));
+        }
+        let upload = Upload::new(&head, modes, call.sends_body_on_demand, &processor.undecided);
+        let active = processor.service.authorize.snapshot();
+        let (call, head) = (&call, &head);
+        Admission { processor, call, head, channel, charges, active, upload }.admit().await
+    }
+
+    async fn admit(mut self) -> Result<Relay, Stop> {
+        // Only a body's mode shows that Envoy keeps the stream open until the response ends.
+        let sees_end =
+            matches!(self.upload.modes.response, Streamed | Buffered | FullDuplexStreamed);
+        let request = self.call.request(self.head, sees_end);
+        let mut request = request.ok_or_else(|| self.processor.misconfigured(NO_ADDRESS))?;
+        let reading = self.read_body(&request).await?;
+        request.context.extend(reading.entries());
+        let mut allowed = self.decide(&request).await?;
+        self.wait(allowed.delay).await?;
+        if let Some(content_type) = &reading.content_type {
+            allowed.request_edits.set(CONTENT_TYPE.as_str(), content_type.as_bytes());
+        }
+        if let Some(target) = &allowed.target {
+            allowed.request_edits.set(":path", target.as_bytes());
+        }
+        self.start_meter(&mut allowed).await?;
+        if self.upload.lacks_path() && allowed.target.is_none() {
+            allowed.request_edits.set(":path", request.target.as_bytes());
+        }
+        let Allowed { request_edits, response_edits, mut metadata, identity, settings, .. } =
+            allowed;
+        match self.charges.as_mut() {
+            Some(charges) => metadata.extend(charges.pending_entry()),
+            None => metadata.push((PENDING_KEY.to_owned(), String::new())),
+        }
+        let modes = self.upload.modes;
+        let relay = Relay {
+            modes,
+            is_uploading: !self.upload.has_ended(),
+            response_edits,
+            identity,
+            address: request.source,
+            closes_on_expiry: settings.closes_on_expiry,
+        };
+        let has_estimates = self.charges.as_ref().is_some_and(|it| it.has_estimates());
+        let response = relay.response_mode(has_estimates);
+        self.upload.forward(self.channel, request_edits, metadata, response).await?;
+        self.channel.is_forwarded = true;
+        if let Some(charges) = self.charges {
+            charges.set_forwarded();
+        }
+        Ok(relay)
+    }
+
+    /// Reads the values that the decision needs of the body.
+    async fn read_body(&mut self, request: &AuthRequest<'_>) -> Result<BodyReading, Stop> {
+        let Some(reader) = self.active.authorization.body_reader(request) else {
+            return Ok(BodyReading::default());
+        };
+        let body = if !self.upload.has_body() {
+            RequestBody::Whole(b"")
+        } else if !reader.needs_body(request.method, &request.headers) {
+            RequestBody::Unread
+        } else if self.upload.can_read_first() {
+            self.upload.bytes_max = reader.bytes_max();
+            self.upload.read(self.channel, request.target).await?;
+            RequestBody::Whole(self.upload.body.as_ref())
+        } else {
+            // The decision denies the request, unless it can do without the values.
+            self.processor.log_misconfigured(NO_BODY);
+            return Ok(BodyReading::default());
+        };
+        Ok(reader.read(request.method, &request.headers, body))
+    }
+
+    async fn decide(&mut self, request: &AuthRequest<'_>) -> Result<Allowed, Stop> {
+        let (service, active, call) = (&self.processor.service, &self.active, self.call);
+        let charges = &mut *self.charges;
+        let decision = async {
+            if let Some(earlier) = service.holder.earlier_ends(request.source) {
+                earlier.await;
+            }
+            let mut confirmed = None;
+            let respond = |mut result: AuthzResult<'_>| {
+                if let Some(owed) = take_owed(&mut result, request, call) {
+                    let (own, confirmation) = Charges::new(service, active, owed);
+                    (*charges, confirmed) = (Some(Box::new(own)), confirmation);
+                }
+                to_allowed(active, request, &result)
+            };
+            let info = call.info.clone();
+            let allowed = service.authorize.check_under(active, request, info, None, respond).await;
+            if let Some(confirmed) = confirmed {
+                confirmed.await;
+            }
+            allowed
+        };
+        let mut decision = pin!(decision);
+        tokio::select! {
+            biased;
+            allowed = &mut decision => allowed,
+            // The ledger may have admitted the request, whose slots must then be freed at once.
+            stop = self.upload.read_ahead(self.channel) => {
+                drop(decision.await);
+                Err(stop)
+            }
+        }
+    }
+
+    /// Holds a queued request back until it is due.
+    async fn wait(&mut self, delay: Duration) -> Result<(), Stop> {
+        if delay.is_zero() {
+            return Ok(());
+        }
+        let Processor { draining, service, .. } = self.processor;
+        tokio::select! {
+            biased;
+            stop = self.upload.read_ahead(self.channel) => Err(stop),
+            is_due = draining.delay(delay, service.drain_timeout) => {
+                is_due.then_some(()).ok_or_else(|| EdgeError::shutting_down().into())
+            }
+        }
+    }
+
+    /// Prepares the request of a route whose response is charged.
+    async fn start_meter(&mut self, allowed: &mut Allowed) -> Result<(), Stop> {
+        let Some(charges) = self.charges.as_deref_mut() else { return Ok(()) };
+        if !charges.has_estimates() {
+            charges.start(&mut HeaderMap::new(), None);
+            return Ok(());
+        }
+        let before = head::to_header_map(self.head);
+        let mut headers = before.clone();
+        charges.start(&mut headers, head::caller_deadline(&before));
+        let upload = &mut self.upload;
+        let is_enforced = charges.enforces_usage();
+        let format = charges.meter.usage_format();
+        let reader = format.map(|it| PromptReader::new(it, allowed.settings.may_ask, is_enforced));
+        let is_short = upload.length.is_some_and(|it| it <= PromptReader::OPTIONAL_BYTES_MAX);
+        if let Some(reader) = reader
+            && reader.needs_body(&headers, upload.is_upgrade, || is_short || upload.has_ended())?
+            && upload.has_body()
+        {
+            let is_streamed = !upload.can_read_first() && upload.modes.request == Streamed;
+            if is_streamed {
+                let mut early = headers.clone();
+                strip_body_headers(&mut early);
+                head::add_difference(&before, &early, &mut allowed.request_edits);
+                let edits = std::mem::take(&mut allowed.request_edits);
+                upload.release_headers(self.channel, edits).await?;
+            }
+            if is_streamed || upload.can_read_first() {
+                if upload.body.as_ref().is_empty() {
+                    upload.body = self.processor.prompts.empty();
+                }
+                upload.bytes_max = allowed.settings.body_bytes_max;
+                upload.read(self.channel, self.head.text(":path").unwrap_or_default()).await?;
+                if reader.read(&mut upload.body, upload.bytes_max, &mut headers, &charges.meter)? {
+                    upload.is_changed = true;
+                    headers.insert(CONTENT_LENGTH, HeaderValue::from(upload.body.as_ref().len()));
+                }
+            } else if is_enforced {
+                return Err(self.processor.misconfigured(NO_BODY));
+            }
+            if is_streamed {
+                return Ok(());
+            }
+        }
+        head::add_difference(&before, &headers, &mut allowed.request_edits);
+        Ok(())
+    }
+}
+
+/// Takes the holds and the receipt, so that they do not reach Envoy's metadata.
+fn take_owed(
+    result: &mut AuthzResult<'_>,
+    request: &AuthRequest<'_>,
+    call: &CallMetadata,
+) -> Option<Owed> {
+    let (ticket, receipt) = (result.ticket.take(), result.receipt.take());
+    let route = result.verdict.route.filter(|_| ticket.is_some() || receipt.is_some())?;
+    let (client, bill) = (request.source, call.info.bill);
+    Some(Owed { route: Arc::clone(route), ticket, receipt, client, bill })
+}
+
+/// Converts the response that ext_authz would send.
+fn to_allowed(
+    active: &ActiveConfig,
+    request: &AuthRequest<'_>,
+    result: &AuthzResult<'_>,
+) -> Result<Allowed, Stop> {
+    let convert = |view: &CheckResponseView<'_>| {
+        let HttpResponseView::Ok {
+            headers,
+            headers_to_remove,
+            query_parameters_to_remove: parameters,
+            response_headers,
+        } = &view.http
+        else {
+            return Err(Stop::denied(view));
+        };
+        let mut allowed = Allowed { metadata: owned(&view.metadata), ..Allowed::default() };
+        head::add_removals(headers_to_remove, request, &mut allowed.request_edits);
+        for (name, value) in headers {
+            allowed.request_edits.set(name, value.as_bytes());
+        }
+        for (name, value) in response_headers {
+            allowed.response_edits.add(name, value.as_bytes(), is_list(name));
+        }
+        allowed.target =
+            (!parameters.is_empty()).then(|| head::without_parameters(request.target, parameters));
+        Ok(allowed)
+    };
+    let allowed = response(request, result, None, convert)?;
+    if let Some(json) = &result.quotas {
+        return Err(Stop::quotas(json, allowed.response_edits));
+    }
+    let settings = result.verdict.route.and_then(|id| active.authorization.settings.get(id));
+    Ok(Allowed {
+        identity: result.verdict.identity.clone().filter(|it| !it.is_anonymous),
+        settings: settings.copied().unwrap_or_default(),
+        delay: result.delay,
+        ..allowed
+    })
+}

@@ -1,0 +1,221 @@
+//! The slots, estimates and billed hits of one request behind Envoy. Dropping them settles them.
+//!
+//! A stream closes alike if its client leaves and if its upstream breaks off, but these cost
+//! differently until there is output. So Envoy keeps both costs in its metadata for that long, and
+//! reports the request's end to any node: see [`PendingCosts`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tollgate_auth::{ResponseCost, RouteLimit};
+use tollgate_core::bill::BillId;
+use tollgate_core::response::{Output, ResponseSummary};
+use tollgate_core::time::Monotonic;
+use tollgate_edge::Meter;
+
+use super::ExtProc;
+use crate::decide::{Decider, Receipt};
+use crate::holds::{Hold, PENDING_KEY, PendingCosts, SettledCost, Ticket};
+use crate::snapshot::ActiveConfig;
+
+/// The time for Envoy's report, after which the request is settled without it.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The metadata of a request that has only fixed costs to refund.
+const ONLY_BILL: &str = "bill";
+
+/// What an admitted request has to settle.
+pub(super) struct Charges {
+    decider: Arc<Decider>,
+    /// The configuration with the prices of the admission.
+    active: Arc<ActiveConfig>,
+    route: Arc<str>,
+    pub(super) meter: Meter,
+    holds: Option<(Hold, Box<Ticket>)>,
+    receipt: Option<Receipt>,
+    /// Present if Envoy reports the request's end.
+    bill: Option<BillId>,
+    /// The metadata that Envoy has for that report.
+    pending: Option<String>,
+    /// Whether the costs read the response's body or trailers.
+    reads_rest: bool,
+    /// When Envoy was told to forward the request.
+    forwarded_at: Option<Monotonic>,
+    admitted_at: Monotonic,
+    has_deadline: bool,
+    has_head: bool,
+}
+
+/// The parts of a decision that its request must end.
+pub(super) struct Owed {
+    pub(super) route: Arc<str>,
+    pub(super) ticket: Option<Box<Ticket>>,
+    pub(super) receipt: Option<Receipt>,
+    pub(super) client: Option<std::net::IpAddr>,
+    pub(super) bill: Option<BillId>,
+}
+
+impl Charges {
+    /// Takes over what a request owes. It must await the future before it leaves.
+    pub(super) fn new(
+        service: &ExtProc,
+        active: &Arc<ActiveConfig>,
+        Owed { route, ticket, receipt, client, bill }: Owed,
+    ) -> (Self, Option<BoxFuture<'static, ()>>) {
+        let limits = active.authorization.authorizer.limits(&route);
+        let selection = ticket.as_ref().filter(|it| !it.estimates.is_empty()).map(|_| {
+            Arc::new(ResponseCost::selection(limits.iter().filter_map(RouteLimit::response_cost)))
+        });
+        let reads_rest =
+            selection.as_ref().is_some_and(|it| it.reads_body() || !it.trailers.is_empty());
+        let (hold, confirmed) = ticket.as_ref().map(|it| service.holder.keep(it, client)).unzip();
+        let charges = Self {
+            decider: Arc::clone(&service.decider),
+            active: Arc::clone(active),
+            route,
+            meter: Meter::detached(selection),
+            holds: hold.zip(ticket),
+            receipt,
+            bill,
+            pending: None,
+            reads_rest,
+            forwarded_at: None,
+            admitted_at: service.decider.clock().monotonic(),
+            has_deadline: false,
+            has_head: false,
+        };
+        (charges, confirmed.flatten())
+    }
+
+    /// Whether the request holds slots or estimates.
+    pub(super) fn holds(&self) -> bool {
+        self.holds.is_some()
+    }
+
+    pub(super) fn has_estimates(&self) -> bool {
+        self.ticket().is_some()
+    }
+
+    /// Whether a limit outside shadow mode needs the response's usage.
+    pub(super) fn enforces_usage(&self) -> bool {
+        self.ticket().is_some_and(|ticket| ticket.enforces_usage(self.limits()))
+    }
+
+    /// Edits the request's headers, so that its response can be read.
+    pub(super) fn start(&mut self, headers: &mut http::HeaderMap, deadline: Option<Duration>) {
+        self.has_deadline = deadline.is_some();
+        self.meter.start(headers, true, deadline);
+    }
+
+    pub(super) fn set_forwarded(&mut self) {
+        self.forwarded_at = Some(self.decider.clock().monotonic());
+    }
+
+    /// Notes the upstream's head, and returns whether the costs depend on what follows it.
+    pub(super) fn needs_rest(&mut self) -> bool {
+        self.has_head = true;
+        let is_estimated =
+            || self.costs(&self.summary(false)).iter().any(SettledCost::is_estimated);
+        self.reads_rest = self.reads_rest || self.has_estimates() && is_estimated();
+        self.reads_rest
+    }
+
+    /// The entry for Envoy's report, if it has changed.
+    pub(super) fn pending_entry(&mut self) -> Option<(String, String)> {
+        if self.bill.is_none() || self.pending.as_deref() == Some("") {
+            return None;
+        }
+        let text = match self.pending_costs() {
+            Some(costs) => costs.to_text(),
+            None if self.receipt.is_some() && !self.has_head => ONLY_BILL.to_owned(),
+            None => String::new(),
+        };
+        let is_new = self.pending.as_ref() != Some(&text);
+        is_new.then(|| (PENDING_KEY.to_owned(), self.pending.insert(text).clone()))
+    }
+
+    /// `None` once the cause of an early end no longer matters.
+    fn pending_costs(&self) -> Option<PendingCosts> {
+        let ticket = self.ticket().filter(|_| self.reads_rest || !self.has_head)?;
+        let left = self.response(false);
+        let is_open = match left.output {
+            Output::None => true,
+            Output::Opaque => self.meter.usage_format().is_some(),
+            Output::Text => false,
+        };
+        // Envoy shows a failure before the head as a response.
+        is_open.then(|| PendingCosts {
+            id: ticket.id,
+            left: self.costs(&left),
+            failed: self.costs(&self.response(self.has_head)),
+            has_deadline: self.has_deadline,
+        })
+    }
+
+    /// Settles the request, and returns the entries for Envoy's log and report.
+    pub(super) fn settle(&mut self) -> Vec<(String, String)> {
+        let response = self.summary(false);
+        let costs = self.costs(&response);
+        if let Some((mut hold, _)) = self.holds.take() {
+            hold.set_costs(&costs);
+        }
+        match (self.receipt.take().filter(|_| !response.reached_upstream), self.bill) {
+            (None, _) => {}
+            // Envoy may void the bill too, which then refunds nothing more.
+            (Some(_), Some(bill)) => self.decider.backlog().push_void(bill),
+            (Some(receipt), None) => self.decider.queue_refund(receipt),
+        }
+        let settled = (!costs.is_empty()).then(|| SettledCost::describe(&costs));
+        let settled = settled.map(|text| ("settled".to_owned(), text));
+        settled.into_iter().chain(self.pending_entry()).collect()
+    }
+
+    /// Ends a request whose stream Envoy has closed.
+    pub(super) fn settle_unless_reported(&mut self) {
+        let Some(forwarded_at) = self.forwarded_at else { return };
+        if self.pending.as_deref().is_none_or(str::is_empty) || !self.has_estimates() {
+            return;
+        }
+        let mut response = self.summary(false);
+        // An Envoy that has not got the decision cannot report the costs.
+        let age = self.decider.clock().monotonic().since(forwarded_at);
+        response.reached_upstream &= self.has_head || age > REPORT_TIMEOUT;
+        let costs = self.costs(&response);
+        if let Some((hold, _)) = self.holds.take() {
+            hold.settle_unless_ended(&costs, REPORT_TIMEOUT);
+        }
+    }
+
+    /// The ticket, if it has estimates.
+    fn ticket(&self) -> Option<&Ticket> {
+        self.holds.as_ref().map(|(_, ticket)| &**ticket).filter(|it| !it.estimates.is_empty())
+    }
+
+    fn limits(&self) -> &[RouteLimit] {
+        self.active.authorization.authorizer.limits(&self.route)
+    }
+
+    fn costs(&self, response: &ResponseSummary) -> Vec<SettledCost> {
+        self.ticket().map(|ticket| ticket.costs(self.limits(), response)).unwrap_or_default()
+    }
+
+    fn summary(&self, is_broken: bool) -> ResponseSummary {
+        let mut response = self.response(is_broken);
+        response.reached_upstream &= self.forwarded_at.is_some();
+        response
+    }
+
+    /// The response so far, of a request that is taken to be forwarded.
+    fn response(&self, is_broken: bool) -> ResponseSummary {
+        self.meter.summary(self.decider.clock().monotonic().since(self.admitted_at), is_broken)
+    }
+}
+
+impl Drop for Charges {
+    fn drop(&mut self) {
+        if self.holds.is_some() || self.receipt.is_some() {
+            self.settle();
+        }
+    }
+}

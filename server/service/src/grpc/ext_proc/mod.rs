@@ -1,0 +1,149 @@
+//! `envoy.service.ext_proc.v3.ExternalProcessor`: decides a request, and follows it to its end.
+//!
+//! Envoy opens one stream for each request. `admission.rs` gets the decision, with the body if a
+//! rule reads it, and `relay.rs` passes the rest through the edge's meter.
+//!
+//! Envoy forwards a request whose stream ends with OK, or fails under `failure_mode_allow`. So only
+//! an admitted request's stream ends without a response, and every fault here becomes a denial.
+//! Envoy may ignore a change of its modes, so no request depends on one that could pass unnoticed.
+
+mod admission;
+mod channel;
+mod charges;
+mod head;
+mod relay;
+mod stop;
+mod upload;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use h2::SendStream;
+use http::HeaderMap;
+use tollgate_auth::{Denial, reasons};
+use tollgate_edge::BufferBudget;
+use tollgate_registry::Registry;
+use tollgate_runtime::boxed::out_of_line;
+use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::log_throttle::LogThrottle;
+use tollgate_telemetry::activity::Api;
+use tollgate_telemetry::catch_panic::catch_panic_async;
+
+use self::admission::Admission;
+use self::channel::Channel;
+use self::charges::Charges;
+use self::head::CallMetadata;
+use self::stop::Stop;
+pub(super) use self::stop::denial_frame;
+use super::recv_body::StreamedBody;
+use crate::authorize::AuthzService;
+use crate::decide::Decider;
+use crate::events::{self, log};
+use crate::holds::Holder;
+
+/// Answers Envoy's ext_proc filter.
+#[derive(Clone)]
+pub struct ExtProc {
+    authorize: AuthzService,
+    decider: Arc<Decider>,
+    holder: Arc<Holder>,
+    drain_timeout: Duration,
+}
+
+/// One core's processor.
+pub(super) struct Processor {
+    service: ExtProc,
+    draining: DrainSignal,
+    /// Bodies before their decision. Strangers send them, and must not use up the other budgets.
+    undecided: BufferBudget,
+    /// Bodies of admitted requests.
+    prompts: BufferBudget,
+    /// Messages that have arrived in part.
+    messages: BufferBudget,
+    misconfigured: LogThrottle,
+}
+
+impl ExtProc {
+    /// The time beyond `drain_timeout` that a core needs to cut its last requests.
+    pub const CUT_TIME: Duration = Duration::from_secs(3);
+
+    /// A processor that lets requests run for `drain_timeout` after the drain has begun.
+    pub fn new(
+        decider: &Arc<Decider>,
+        registry: Arc<Registry>,
+        holder: Arc<Holder>,
+        drain_timeout: Duration,
+    ) -> Self {
+        let authorize = AuthzService::new(Arc::clone(decider), Api::ExtProc);
+        let authorize = authorize.with_registry(registry).with_full_delay();
+        Self { authorize, decider: Arc::clone(decider), holder, drain_timeout }
+    }
+}
+
+impl Processor {
+    pub(super) fn new(service: ExtProc, draining: DrainSignal) -> Self {
+        Self {
+            service,
+            draining,
+            undecided: BufferBudget::default(),
+            prompts: BufferBudget::default(),
+            messages: BufferBudget::default(),
+            misconfigured: LogThrottle::default(),
+        }
+    }
+
+    /// Serves one stream.
+    pub(super) fn serve(
+        self: Arc<Self>,
+        metadata: &HeaderMap,
+        body: StreamedBody,
+        sender: SendStream<bytes::Bytes>,
+    ) -> impl Future<Output = ()> + use<> {
+        let call = CallMetadata::new(metadata, self.service.authorize.tracer());
+        async move {
+            let mut channel = Channel::new(&self, body, sender);
+            let mut charges = None;
+            let panicked = || Stop::deny(&Denial::new(reasons::PANIC));
+            let stop =
+                catch_panic_async(self.run(call, &mut channel, &mut charges), panicked).await;
+            out_of_line(|| channel.finish(stop, charges)).await;
+        }
+    }
+
+    /// The caller keeps `charges`, so that no slot is free before Envoy has ended its request.
+    async fn run(
+        &self,
+        call: CallMetadata,
+        channel: &mut Channel,
+        charges: &mut Option<Box<Charges>>,
+    ) -> Stop {
+        match out_of_line(|| Admission::run(self, call, channel, charges)).await {
+            Ok(relay) => relay.run(self, channel, charges).await,
+            Err(stop) => stop,
+        }
+    }
+
+    /// The denial of a request for which Envoy's filter lacks a setting.
+    #[cold]
+    fn misconfigured(&self, error: &str) -> Stop {
+        self.log_misconfigured(error);
+        self.refuse(&Denial::with_message(reasons::EXT_PROC_SETTINGS, error))
+    }
+
+    fn log_misconfigured(&self, error: &str) {
+        if let Some(number) = self.misconfigured.count() {
+            log!(
+                events::EXT_PROC_SETTINGS,
+                error,
+                number,
+                "Envoy's ext_proc filter lacks a setting"
+            );
+        }
+    }
+
+    /// Counts and denies a request that gets no verdict.
+    fn refuse(&self, denial: &Denial) -> Stop {
+        self.service.authorize.count_refused(denial.kind);
+        Stop::deny(denial)
+    }
+}

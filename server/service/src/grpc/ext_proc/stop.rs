@@ -1,0 +1,105 @@
+//! The ways in which a stream ends, and the responses that Envoy sends in Tollgate's name.
+
+use bytes::Bytes;
+use tollgate_auth::Denial;
+use tollgate_edge::{BufferError, EdgeError, codes};
+use tollgate_proto::authorization::{CheckResponseView, HttpResponseView, TextPair};
+use tollgate_proto::ext_proc::{HeaderEdits, Reply};
+
+use super::super::frame::FrameBuffer;
+use crate::authorize::envoy_denial;
+use crate::holds::PENDING_KEY;
+
+/// Why a stream ends.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// Envoy has ended it, or does not read it.
+    Closed,
+    /// The admitted request needs nothing more, and may go on alone.
+    Done,
+    /// The node's drain time is over.
+    Drained,
+    /// The client gets this response, or loses the one that has begun.
+    Respond(Box<Reply>),
+}
+
+impl Stop {
+    /// A denial without a verdict.
+    pub(super) fn deny(denial: &Denial) -> Self {
+        Self::Respond(Box::new(denial_reply(envoy_denial(denial))))
+    }
+
+    /// The denial that ext_authz would send.
+    pub(super) fn denied(view: &CheckResponseView<'_>) -> Self {
+        Self::Respond(Box::new(denial_reply(view.clone())))
+    }
+
+    /// The response of a route that shows the caller's quotas.
+    pub(super) fn quotas(json: &str, mut headers: HeaderEdits) -> Self {
+        headers.set("content-type", b"application/json");
+        headers.set("cache-control", b"no-store");
+        let reply = Reply::immediate(200, None, headers, json.as_bytes());
+        Self::Respond(Box::new(reply.with_metadata(last_metadata(&[]))))
+    }
+}
+
+impl From<EdgeError> for Stop {
+    fn from(error: EdgeError) -> Self {
+        Self::Respond(Box::new(error_reply(&error)))
+    }
+}
+
+impl From<BufferError> for Stop {
+    fn from(error: BufferError) -> Self {
+        EdgeError::from(error).into()
+    }
+}
+
+/// The frame that denies a request whose stream is not served.
+pub(crate) fn denial_frame(denial: &Denial) -> Bytes {
+    frame(&denial_reply(envoy_denial(denial)))
+}
+
+pub(super) fn frame(reply: &Reply) -> Bytes {
+    let mut frame = FrameBuffer::with_capacity(0);
+    reply.encode(frame.buffer());
+    frame.finish()
+}
+
+pub(super) fn error_reply(error: &EdgeError) -> Reply {
+    let response = error.to_response();
+    let mut headers = HeaderEdits::default();
+    for (name, value) in response.headers() {
+        headers.set(name.as_str(), value.as_bytes());
+    }
+    let status = response.status().as_u16();
+    let grpc_code = u8::try_from(codes::grpc_code(status)).ok();
+    let metadata = last_metadata(&[("reason", error.reason().into())]);
+    Reply::immediate(status, grpc_code, headers, response.body()).with_metadata(metadata)
+}
+
+fn denial_reply(view: CheckResponseView<'_>) -> Reply {
+    let mut edits = HeaderEdits::default();
+    let reply = match view.http {
+        HttpResponseView::Denied { code, status, headers, body, .. } => {
+            for (at, (name, value)) in headers.iter().enumerate() {
+                let is_repeated = headers[..at].iter().any(|(earlier, _)| earlier == name);
+                edits.add(name, value.as_bytes(), is_repeated);
+            }
+            Reply::immediate(status, Some(code), edits, body.as_bytes())
+        }
+        HttpResponseView::Ok { .. } => Reply::immediate(500, None, edits, b""),
+    };
+    reply.with_metadata(last_metadata(&view.metadata))
+}
+
+/// These entries, and one that spares Envoy its report of the request's end.
+fn last_metadata(entries: &[TextPair<'_>]) -> Vec<(String, String)> {
+    let mut metadata = owned(entries);
+    metadata.push((PENDING_KEY.to_owned(), String::new()));
+    metadata
+}
+
+pub(super) fn owned(entries: &[TextPair<'_>]) -> Vec<(String, String)> {
+    entries.iter().map(|(name, value)| ((*name).to_owned(), value.to_string())).collect()
+}

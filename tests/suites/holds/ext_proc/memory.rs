@@ -1,0 +1,99 @@
+//! The memory of open streams. The test plays Envoy, which would need two sockets for each.
+
+use std::collections::HashMap;
+
+use anyhow::{Context as _, ensure};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use tollgate_proto::authorization::{HeaderMap, HeaderValue, Struct, Value, ValueKind};
+use tollgate_proto::ext_proc::BodySendMode;
+use tollgate_proto::ext_proc::wire::external_processor_client::ExternalProcessorClient;
+use tollgate_proto::ext_proc::wire::processing_request::Request;
+use tollgate_proto::ext_proc::wire::processing_response::Response;
+use tollgate_proto::ext_proc::wire::{
+    HttpBody, HttpHeaders, ProcessingRequest, ProcessingResponse, ProtocolConfiguration,
+};
+use tollgate_tests::memory_usage::anonymous_bytes;
+use tollgate_tests::tollgate::Tollgate;
+use tonic::Streaming;
+use tonic::transport::Channel;
+
+use super::super::model::DELTA;
+use super::super::{TIMEOUT, remaining, wait_remaining};
+
+const STREAMS: u64 = 10_000;
+const STREAMS_OF_CONNECTION: u64 = 250;
+const STREAM_BYTES_MAX: u64 = 32 << 10;
+
+fn headers(lines: &[(&str, &str)]) -> HttpHeaders {
+    let line = |(key, value): &(&str, &str)| HeaderValue {
+        key: (*key).to_owned(),
+        raw_value: value.as_bytes().to_vec(),
+        ..HeaderValue::default()
+    };
+    let headers = Some(HeaderMap { headers: lines.iter().map(line).collect() });
+    HttpHeaders { headers, ..HttpHeaders::default() }
+}
+
+/// A chat request with a prompt of 40 KB, and its response up to the first event.
+fn messages() -> Vec<ProcessingRequest> {
+    let body = |body: String, end_of_stream| HttpBody {
+        body: body.into(),
+        end_of_stream,
+        ..HttpBody::default()
+    };
+    let prompt = format!(r#"{{"stream":true,"prompt":"{}"}}"#, "word".repeat(10_000));
+    let request = [(":method", "POST"), (":path", "/chat"), (":authority", "a")];
+    let response = [(":status", "200"), ("content-type", "text/event-stream")];
+    let mut all = Vec::from(
+        [
+            Request::RequestHeaders(headers(&request)),
+            Request::RequestBody(body(prompt, true)),
+            Request::ResponseHeaders(headers(&response)),
+            Request::ResponseBody(body(DELTA.to_owned(), false)),
+        ]
+        .map(|it| ProcessingRequest { request: Some(it), ..ProcessingRequest::default() }),
+    );
+    let address = Value { kind: Some(ValueKind::StringValue("192.0.2.1:1".to_owned())) };
+    let fields = HashMap::from([("source.address".to_owned(), address)]);
+    all[0].attributes.insert("envoy.filters.http.ext_proc".to_owned(), Struct { fields });
+    all[0].protocol_config = Some(ProtocolConfiguration {
+        request_body_mode: BodySendMode::Buffered.into(),
+        response_body_mode: BodySendMode::Streamed.into(),
+        ..ProtocolConfiguration::default()
+    });
+    all
+}
+
+type Open = (tokio::sync::mpsc::Sender<ProcessingRequest>, Streaming<ProcessingResponse>);
+
+async fn open(channel: Channel) -> anyhow::Result<Open> {
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+    let requests = stream::poll_fn(move |cx| receiver.poll_recv(cx));
+    let mut replies = ExternalProcessorClient::new(channel).process(requests).await?.into_inner();
+    for message in messages() {
+        sender.send(message).await?;
+        let reply = replies.message().await?.and_then(|it| it.response).context("no reply")?;
+        ensure!(!matches!(reply, Response::ImmediateResponse(_)), "{reply:?}");
+    }
+    Ok((sender, replies))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn open_stream_takes_little_memory() -> anyhow::Result<()> {
+    let sections = "limits: {slots: {concurrent: 10000}, tokens: {limit: 100000000, window: 365d}}
+routes: [{id: chat, auth: none, limits: [slots, {name: tokens, usage: openai_chat, reserve: 100}]}]";
+    let mut node = Tollgate::builder().sections(sections).start().await?;
+    let (pid, mut streams) = (node.process().pid(), Vec::new());
+    let before = anonymous_bytes(pid)?;
+    for _ in 0..STREAMS / STREAMS_OF_CONNECTION {
+        let channel = node.channel().await?;
+        let opening = stream::iter(0..STREAMS_OF_CONNECTION).map(|_| open(channel.clone()));
+        streams.push(opening.buffer_unordered(16).try_collect::<Vec<_>>().await?);
+    }
+    ensure!(remaining(node.http_addr(), "slots").await? == 0);
+    let each = anonymous_bytes(pid)?.saturating_sub(before) / STREAMS;
+    println!("{each} bytes for each stream");
+    ensure!(each <= STREAM_BYTES_MAX, "{each} bytes for each stream");
+    drop(streams);
+    wait_remaining(node.http_addr(), "slots", STREAMS, TIMEOUT).await
+}

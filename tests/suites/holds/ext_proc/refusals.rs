@@ -1,0 +1,133 @@
+//! No setting of Envoy and no shape of a request takes it past the decision.
+
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tollgate_tests::http;
+use tollgate_tests::tollgate::Tollgate;
+
+use super::super::model::{DONE, Model};
+use super::super::{STREAM, TIMEOUT, status};
+use super::{DUPLEX, Recipe, lacks_envoy};
+
+const SECTIONS: &str = r#"providers:
+  keys: {api_key: {from: [{header: x-api-key}, {query: key}]}}
+limits:
+  slots: {concurrent: 1}
+  tokens: {limit: 1000, window: 365d}
+route_defaults: {auth: none}
+routes:
+  - {id: private, match: {path: /private}, auth: keys, limits: [slots]}
+  - {id: slot, match: {path: /slot}, limits: [slots]}
+  - {id: chat, match: {path: /chat}, limits: [{name: tokens, usage: openai_chat, reserve: 1}]}
+  - {id: model, match: {path: /model}, allow: "request.body['/model'] == 'small'"}
+"#;
+
+const JSON: (&str, &str) = ("content-type", "application/json");
+
+#[tokio::test]
+async fn missing_setting_denies_with_its_name() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::missing_setting_denies_with_its_name")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    recipe.filter()["failure_mode_allow"] = true.into();
+    let with = |key: &str, value: Value| {
+        let mut changed = recipe.clone();
+        changed.filter()[key] = value;
+        changed
+    };
+    let skips_headers = json!({"request_header_mode": "SKIP", "request_body_mode": "BUFFERED"});
+    let no_body = recipe.clone().with_modes("NONE", "STREAMED");
+    for (recipe, cases) in [
+        (with("request_attributes", json!([])), &[("/slot", "source.address")][..]),
+        (with("processing_mode", skips_headers), &[("/slot", "request_header_mode")]),
+        (with("processing_mode", json!({})), &[("/slot", "when a request ends")]),
+        (no_body, &[("/chat", "request_body_mode"), ("/model", "body")]),
+    ] {
+        let envoy = recipe.start().await?;
+        for (path, text) in cases {
+            let response = http::post(envoy.address(), path, &[JSON], STREAM).await?;
+            ensure!(response.status == 503 && response.text().contains(text), "{response:?}");
+        }
+    }
+    let closed = Tollgate::builder().sections(SECTIONS).decide("anonymous: false").start().await?;
+    let mut recipe = Recipe::new(&[closed.decide_addr()], model.address)?;
+    recipe.filter()["failure_mode_allow"] = true.into();
+    ensure!(recipe.start().await?.get("/slot", &[]).await?.status == 503);
+    ensure!(model.seen.lock().requests == 0);
+    node.wait_events("ext_proc_settings", 1).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn dead_node_forwards_nothing() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::dead_node_forwards_nothing")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let mut node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
+    node.kill()?;
+    ensure!(envoy.get("/private", &[]).await?.status == 503);
+    ensure!(model.seen.lock().requests == 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn trailers_take_no_body_past_its_policy() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::trailers_take_no_body_past_its_policy")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    recipe.manager()["http_protocol_options"] = json!({"enable_trailers": true});
+    let modes = [("BUFFERED", "STREAMED"), (DUPLEX, DUPLEX)];
+    let others = modes.map(|(request, response)| recipe.clone().with_modes(request, response));
+    for recipe in others.into_iter().chain([recipe]) {
+        let envoy = recipe.start().await?;
+        for model_name in [None, Some("large"), Some("small")] {
+            let body = model_name.map(|name| format!(r#"{{"model":"{name}"}}"#));
+            let chunk = body.map(|it| format!("{:x}\r\n{it}\r\n", it.len())).unwrap_or_default();
+            let head = "POST /model HTTP/1.1\r\nhost: a\r\ncontent-type: application/json";
+            let request =
+                format!("{head}\r\ntransfer-encoding: chunked\r\n\r\n{chunk}0\r\na: b\r\n\r\n");
+            model.seen.lock().last_head.clear();
+            let mut stream = TcpStream::connect(envoy.address()).await?;
+            stream.write_all(request.as_bytes()).await?;
+            let is_allowed = model_name == Some("small");
+            ensure!((status(&mut stream).await? == 200) == is_allowed, "{model_name:?}");
+            ensure!(model.seen.lock().last_head.starts_with("POST /model ") == is_allowed);
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn revoked_key_ends_its_stream() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::revoked_key_ends_its_stream")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let created = node.run_json(&["keys", "create", "--client", "acme"])?;
+    let [key, id] = [&created["key"], &created["issued"]["id"]].map(Value::as_str);
+    let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
+    let mut stream = TcpStream::connect(envoy.address()).await?;
+    let target = format!("/private?a=1&key={}&b=2", key.context("no key")?);
+    let headers = "host: a\r\nx-do: wait\r\nx-user-id: admin\r\nx-client-id: other";
+    stream.write_all(format!("GET {target} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes()).await?;
+    ensure!(status(&mut stream).await? == 200);
+    let head = model.seen.lock().last_head.clone();
+    ensure!(head.starts_with("GET /private?a=1&b=2 ") && head.contains("x-client-id: acme"));
+    ensure!(!head.contains("admin") && !head.contains("other"), "{head}");
+    node.run_json(&["keys", "revoke", id.context("no ID")?, "--yes"])?;
+    let mut rest = String::new();
+    drop(tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut rest)).await?);
+    ensure!(!rest.contains(DONE) && !rest.ends_with("0\r\n\r\n"), "{rest}");
+    Ok(())
+}
