@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tollgate_core::error_code::ErrorCode;
 
 use crate::unavailable::Unavailable;
-use crate::{CustomResponse, Identity, jwt, reasons};
+use crate::{CustomResponse, Denial, Identity, jwt, reasons};
 
 /// A provider's result for a request.
 #[derive(Clone, Debug, PartialEq)]
@@ -56,6 +56,24 @@ impl CredentialError {
     /// Whether the response is for one request only.
     pub(crate) fn sets_cookie(&self) -> bool {
         matches!(self, Self::Relayed(_, response) if response.has_header("set-cookie"))
+    }
+}
+
+impl From<CredentialError> for Denial {
+    fn from(invalid: CredentialError) -> Self {
+        match invalid {
+            CredentialError::Malformed(reason)
+            | CredentialError::Refused(reason)
+            | CredentialError::Suspended(reason) => Self::new(reason),
+            CredentialError::Key(reason) => Self { is_wrong_key: true, ..Self::new(reason) },
+            CredentialError::Relayed(reason, response) => {
+                Self { response: Some(response), ..Self::new(reason) }
+            }
+            CredentialError::Token(refused) => {
+                let denied = Self::new(refused.error_code());
+                Self { token: Some(refused), ..denied }
+            }
+        }
     }
 }
 

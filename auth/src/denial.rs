@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tollgate_core::error_code::ErrorCode;
 
-use crate::{CredentialError, Unavailable, jwt};
+use crate::{Unavailable, jwt};
 
 /// A denial. The client gets a generic code and message that do not reveal the cause; `reason` is
 /// for logs and metrics.
@@ -276,24 +276,6 @@ impl Denial {
         match &self.header {
             Some(name) => format!(r#"{{"error":"{code}","message":"{message}: {name}"}}"#).into(),
             None => self.kind.body().into(),
-        }
-    }
-}
-
-impl From<CredentialError> for Denial {
-    fn from(invalid: CredentialError) -> Self {
-        match invalid {
-            CredentialError::Malformed(reason)
-            | CredentialError::Refused(reason)
-            | CredentialError::Suspended(reason) => Self::new(reason),
-            CredentialError::Key(reason) => Self { is_wrong_key: true, ..Self::new(reason) },
-            CredentialError::Relayed(reason, response) => {
-                Self { response: Some(response), ..Self::new(reason) }
-            }
-            CredentialError::Token(refused) => {
-                let denied = Self::new(refused.error_code());
-                Self { token: Some(refused), ..denied }
-            }
         }
     }
 }

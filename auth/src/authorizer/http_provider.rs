@@ -31,6 +31,8 @@ const ACCEPTED_MAX: usize = 65_536;
 pub struct HttpProvider {
     pub(super) service: ServiceSettings,
     is_forwarded: bool,
+    /// The forms of paths that all upstreams read as Tollgate does.
+    literal: PathOptions,
     pub(super) introspector: Arc<Introspector>,
     revocations: Arc<dyn Revocations>,
     /// A question about one of these is not part of a flood, even if its path is new.
@@ -51,12 +53,14 @@ impl HttpProvider {
     pub fn new(
         service: ServiceSettings,
         is_forwarded: bool,
+        literal: PathOptions,
         introspector: Arc<Introspector>,
         revocations: Arc<dyn Revocations>,
     ) -> Self {
         Self {
             service,
             is_forwarded,
+            literal,
             introspector,
             revocations,
             accepted: Cache::new(ACCEPTED_MAX),
@@ -149,7 +153,10 @@ impl HttpProvider {
                 &parsed
             }
         };
-        let others = path.alternatives().map_err(|_| AMBIGUOUS)?;
+        let mut others = path.alternatives().map_err(|_| AMBIGUOUS)?;
+        if path.matched().contains(['%', ';']) {
+            others.extend(path.other_splits(self.literal));
+        }
         let mut texts = Vec::new();
         for path in [path.matched().to_owned()].into_iter().chain(others) {
             question.path = Some(path);

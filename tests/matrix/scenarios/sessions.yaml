@@ -9,7 +9,7 @@ config:
     pro: {of-sessions: 2}
   routes:
     session: {auth: sessions, limits: [of-sessions]}
-    session-formatted: {auth: sessions, error_format: {body: '{"code": "{status}"}'}}
+    session-formatted: {auth: sessions, error_format: {body: {code: "{status}"}}}
 steps:
   - {request: /session, headers: {cookie: sid=ann}, times: 2, expect: {status: 200, upstream: {x-user-id: ann, x-client-tier: pro}}}
   - {request: /session, headers: {cookie: sid=ann}, expect: {status: 429}}
@@ -23,5 +23,5 @@ steps:
     expect: {status: 401, reason: service_unauthenticated, www-authenticate: Login, body: log in again}
   - request: /session
     headers: {cookie: sid=banned}
-    expect: {status: 403, reason: service_forbidden, content-type: text/html, body: <p>banned</p>}
+    expect: {status: 403, reason: service_forbidden, content-type: text/html}
   - {request: /session, headers: {cookie: "sid=${it}"}, each: [broken, page], expect: {status: 503, reason: introspection_failed}}

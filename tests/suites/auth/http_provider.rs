@@ -35,7 +35,7 @@ routes:
   - {id: optional, match: {path: /optional}, auth: optional, upstream: shop}
   - {id: admin, match: {path: /admin}, auth: either, upstream: shop}
   - {id: files, match: {path: /files/*}, auth: either, upstream: shop, allow_path_forms: [encoded_slash]}
-  - {id: open, match: {path: /api/*}, auth: none, upstream: shop}
+  - {id: open, match: {path: /open/*}, auth: none, upstream: shop}
   - {id: app, auth: either, upstream: shop}
 ";
 
@@ -246,7 +246,9 @@ async fn refusals_pass_through_proxies() -> anyhow::Result<()> {
         ensure!(header("location").ends_with("/login"), "{kind:?}: {response:?}");
         ensure!(!header("location").contains(&tollgate.to_string()), "{kind:?}: {response:?}");
         ensure!(header("set-cookie").starts_with("state="), "{kind:?}: {response:?}");
+        ensure!(!header("set-cookie").contains(','), "{kind:?}: {response:?}");
         ensure!(header("cache-control") == "no-store", "{kind:?}: {response:?}");
+        ensure!(response.headers.get_all("content-type").iter().count() == 1, "{response:?}");
         for (session, status, body) in [
             ("ann", 200, "upstream"),
             ("stale", 401, "log in again"),

@@ -98,7 +98,7 @@ fn answer(session: Option<&str>, path: Option<&str>, state: &State) -> (String, 
         Some("page") => ("200 OK\r\ncontent-type: text/html", "<form>"),
         Some("broken") => ("500 Internal Server Error", r#"{"id": "ann"}"#),
         Some("garbled") => ("OK", ""),
-        Some(_) => ("401 Unauthorized\r\nwww-authenticate: Login", "log in again"),
+        Some(_) => ("401 Unauthorized\r\nwww-authenticate: Login", r#""log in again""#),
     };
     (status.to_owned(), body.to_owned())
 }

@@ -292,7 +292,7 @@ fn explain_verdict(
     let limits = verdict.limits.iter().filter(|_| verdict.outcome.is_ok());
     ExplainedRequest {
         allowed: denied.is_none(),
-        status: denied.map_or(200, |denied| denied.kind.status()),
+        status: denied.map_or(200, tollgate_auth::Denial::status),
         result: denied.map_or("allowed", |denied| denied.kind.code()).to_owned(),
         reason: denied.map(|denied| denied.reason.to_owned()),
         detail: denied.and_then(|denied| Some(denied.token.as_ref()?.detail().into_owned())),

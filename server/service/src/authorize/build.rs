@@ -9,6 +9,7 @@ use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, HttpProvider, Provide
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_config::stranded::Definitions;
+use tollgate_core::path::PathOptions;
 use tollgate_edge::{DenialFormats, Route};
 use tollgate_registry::Registry;
 
@@ -25,7 +26,11 @@ pub fn authorization(
     let registry = Arc::clone(&sources.registry);
     let revoked: Arc<dyn Revocations> =
         Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
-    let providers = config.providers.iter().map(|one| provider(one, sources, &revoked)).collect();
+    let providers = config
+        .providers
+        .iter()
+        .map(|one| provider(one, config.tolerated, sources, &revoked))
+        .collect();
     let authorizer = Authorizer::new(Arc::clone(&config.rules), providers, config.tolerated);
     let authorizer = authorizer.with_clients(Arc::clone(&sources.registry) as _);
     let authorizer = authorizer.with_renames(Arc::clone(&config.renames));
@@ -81,6 +86,7 @@ fn value_sources(config: &tollgate_config::authorization::Authorization) -> Valu
 /// Builds one authentication provider.
 fn provider(
     provider: &tollgate_config::authorization::Provider,
+    tolerated: PathOptions,
     sources: &SharedAuthState,
     revoked: &Arc<dyn Revocations>,
 ) -> Provider {
@@ -108,7 +114,13 @@ fn provider(
         }
         ProviderSettings::Http { service, is_forwarded, calls } => {
             let (calls, revoked) = (sources.introspector(calls), Arc::clone(revoked));
-            ProviderKind::Http(HttpProvider::new(service.clone(), *is_forwarded, calls, revoked))
+            ProviderKind::Http(HttpProvider::new(
+                service.clone(),
+                *is_forwarded,
+                tolerated,
+                calls,
+                revoked,
+            ))
         }
         ProviderSettings::Token { locations: places, is_forwarded, settings, keys } => {
             let keys: Arc<dyn KeyStore> = match keys {

@@ -11,7 +11,7 @@
 
 use std::net::IpAddr;
 
-use http::header::{CONTENT_TYPE, COOKIE, LOCATION};
+use http::header::{CONTENT_TYPE, COOKIE, LOCATION, SET_COOKIE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::reasons;
@@ -211,11 +211,19 @@ impl ProxyKind {
             response.headers_mut().remove(CONTENT_TYPE);
             add_header(&mut response, CONTENT_TYPE, &*custom.content_type);
         }
+        // nginx writes a redirect's body and type itself.
+        if self == Self::Nginx && status.is_redirection() {
+            response.headers_mut().remove(CONTENT_TYPE);
+        }
         if let Some(line) = line {
             add_header(&mut response, BODY, line.trim());
         }
         for (name, value) in denied.headers() {
-            add_header(&mut response, name, value);
+            // nginx would join further cookies with commas, which no browser splits.
+            let has_cookie = || response.headers().contains_key(SET_COOKIE);
+            if self != Self::Nginx || name != SET_COOKIE || !has_cookie() {
+                add_header(&mut response, name, value);
+            }
         }
         if self == Self::Nginx || !is_supported {
             response.headers_mut().insert(STATUS, HeaderValue::from(status.as_u16()));

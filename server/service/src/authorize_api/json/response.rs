@@ -184,6 +184,10 @@ impl<'a> ResponseToSend<'a> {
     fn from_wire(response: &'a v1::HttpResponse) -> Self {
         let mut headers = BTreeMap::<_, Cow<'_, str>>::new();
         for v1::Header { name, value } in &response.headers {
+            // Joined lines would give the first cookie the attributes of the others (RFC 6265 §3).
+            if name == "set-cookie" && headers.contains_key("set-cookie") {
+                continue;
+            }
             let value = String::from_utf8_lossy(value);
             let line = headers.entry(&**name).and_modify(|it| it.to_mut().extend([", ", &value]));
             line.or_insert(value);
