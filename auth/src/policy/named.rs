@@ -66,7 +66,11 @@ impl Member {
         let place = || format!("`{}` in the JSON body", self.pointer());
         let refuse = |error: BodyError| Box::new(error.to_denial(&place()));
         let mut values: Vec<Value> = body::entry(request, &self.key).map_err(refuse)?;
-        for value in values.iter_mut().filter(|_| self.is_read) {
+        if !self.is_read {
+            // A cost from the response saves its values, which may be long or secret.
+            return Ok(values.pop().map(|_| Value::Null));
+        }
+        for value in &mut values {
             if let Some(fraction) = value.get(0).and_then(|it| it.as_str()?.parse::<f64>().ok()) {
                 *value = fraction.into();
             }

@@ -190,7 +190,7 @@ fn errors_give_position_and_hint() {
         ("true &&\n  rout == 'a'", (2, 3), "Name", "`rout`"),
         ("'ü' == rout", (1, 8), "Name", "`rout`"),
         // E12: proxies may send a part of a body, or none; so no policy sees any.
-        ("request.body == ''", (1, 8), "Field", "`body`"),
+        ("request.form == ''", (1, 8), "Field", "`form`"),
         ("request == 'GET'", (1, 1), "Root", "`method`"),
         ("claims.sub == ", (1, 15), "Syntax", "15"),
         ("claims.sub.lower() == 'a'", (1, 17), "Function", "`startsWith`"),

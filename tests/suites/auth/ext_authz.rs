@@ -225,7 +225,7 @@ async fn oversized_check_request_is_denied() -> anyhow::Result<()> {
         AuthzFixture::start_with(&binary, "", short, |bootstrap, _| bootstrap.ext_authz(filter))
             .await?;
     let long = "a".repeat(9_000);
-    fixture.expect_refused("/open/x", &[("x-any", &long)], 400).await?;
+    fixture.expect_refused("/open/x", &[("x-any", &long)], 413).await?;
     fixture.expect_forwarded("/open/x", &[("x-any", &long[..4_000])]).await?;
     Ok(())
 }

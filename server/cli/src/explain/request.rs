@@ -29,7 +29,7 @@ pub(super) struct RequestArgs {
     /// Request header; repeatable. Credentials are not printed
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE", value_parser = header, requires = "url")]
     headers: Vec<HeaderInput>,
-    /// JSON request body, for limits that count by a member of it
+    /// Request body, for rules that read it; JSON unless a header gives its Content-Type
     #[arg(long, value_name = "JSON", requires = "url")]
     body: Option<String>,
     /// Client address, as the proxy would report it

@@ -187,7 +187,7 @@ fn non_utf8_headers_get_a_decision() {
     }
 }
 
-/// E12: a policy on a body would decide by what the proxy happened to keep of it.
+/// E12: a route without rules for the body ignores what the proxy has kept of it.
 #[test]
 fn a_body_changes_nothing() {
     let fixture = Fixture::new();

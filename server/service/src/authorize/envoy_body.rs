@@ -6,9 +6,10 @@
 use tollgate_auth::{AuthRequest, EDGE_KEY};
 use tollgate_core::request_body::NO_BODY_KEY;
 use tollgate_edge::{BodyReading, RequestBody};
-use tollgate_proto::authorization::BodyView;
+use tollgate_proto::authorization::{BodyView, CheckResponseView};
 
-use super::AuthzService;
+use super::{AuthzResult, AuthzService, after_delay, response};
+use crate::call_info::CallInfo;
 use crate::snapshot::Authorization;
 
 const PARTIAL: &str = "x-envoy-auth-partial-body";
@@ -20,19 +21,31 @@ const WITHOUT_BODY: [&str; 4] = ["GET", "HEAD", "DELETE", "OPTIONS"];
 const REPLACEMENT: char = '!';
 
 impl AuthzService {
-    /// Reads the body for the request's route, if any route has rules that need one.
-    #[inline]
-    pub(crate) fn read_envoy_body(
+    /// [`Self::check`] for a call of ext_authz. One configuration reads its body and judges it.
+    pub(crate) async fn check_envoy<R>(
         &self,
-        request: &mut AuthRequest<'_>,
-        sent: BodyView<'_>,
-    ) -> Option<Box<BodyReading>> {
-        let authorization = &self.decider.active().authorization;
-        if authorization.body_readers.is_empty() {
-            None
-        } else {
-            read(authorization, request, sent)
-        }
+        sent: AuthRequest<'_>,
+        body: BodyView<'_>,
+        call: CallInfo,
+        encode: impl FnOnce(&CheckResponseView<'_>) -> R,
+    ) -> R {
+        let (response, delay) = {
+            let active = self.decider.active();
+            let reading;
+            let (mut request, mut content_type) = (sent, None);
+            if !active.authorization.body_readers.is_empty() {
+                reading = read(&active.authorization, &mut request, body);
+                request.context.extend(reading.iter().flat_map(|it| it.entries()));
+                content_type = reading.as_ref().and_then(|it| it.content_type.as_ref());
+            }
+            let (request, version) = (&request, self.route_version(&active, &request));
+            let call =
+                CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
+            let respond =
+                |result: AuthzResult<'_>| response(request, &result, content_type, encode);
+            self.evaluate(version.config(&active), &version, request, call, None, respond).await
+        };
+        after_delay(response, delay).await
     }
 }
 

@@ -12,7 +12,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::Tracer;
 use tonic::{Request, Response, Status};
 
-use crate::authorize::{AuthzResult, AuthzService, envoy_denial, parse_envoy_request, response};
+use crate::authorize::{AuthzService, envoy_denial, parse_envoy_request};
 use crate::call_info::CallInfo;
 
 /// Answers Envoy's ext_authz filter.
@@ -60,18 +60,8 @@ impl ExtAuthz {
         encode: impl FnOnce(&CheckResponseView<'_>) -> R,
     ) -> R {
         let body = message.as_ref().map(|message| message.body).unwrap_or_default();
-        let reading;
         match message.and_then(parse_envoy_request) {
-            Ok(mut request) => {
-                reading = self.0.read_envoy_body(&mut request, body);
-                let mut content_type = None;
-                if let Some(reading) = &reading {
-                    request.context.extend(reading.entries());
-                    content_type = reading.content_type.as_ref();
-                }
-                let respond = |it: AuthzResult<'_>| response(&request, &it, content_type, encode);
-                self.0.check(&request, call, respond).await
-            }
+            Ok(request) => self.0.check_envoy(request, body, call, encode).await,
             Err(reason) => encode(&envoy_denial(&self.0.deny_malformed(Denial::new(reason)))),
         }
     }

@@ -23,6 +23,8 @@ fn invalid_settings_are_errors() {
         ("by: ['heder:x']", "a", "limits.a.by[0]: header:x"),
         ("by: ['header:a b']", "a", "limits.a.by[0]"),
         ("by: ['body:name']", "a", "limits.a.by[0]"),
+        ("by: ['form:/name']", "a", "limits.a.by[0]: form:email"),
+        ("when: request.body.model == 1", "a", "limits.a.when: /model"),
         ("by: ['cel:request.headers']", "a", "limits.a.by[0]"),
         ("by: [x]", "{name: a, values: {x: 'path:other'}}", "routes[0].limits[0].values.x: other"),
         ("by: [ip]", "{name: a, values: {x: ip}}", "routes[0].limits[0].values.x"),
@@ -147,6 +149,26 @@ fn held_limit_without_a_holder_warns() {
     let warns = |text: &str| valid(text).warnings.iter().any(|it| it.path == "routes[0].limits[0]");
     assert!(warns(text));
     assert!(!warns(&text.replace("auth:", "hold_for: 5m, auth:")));
+}
+
+#[test]
+fn body_is_unknown_before_authentication() {
+    for limit in
+        [r#"when: "'/a' in request.body""#, "by: ['form:a']", r#"by: ["cel:request.body['/a']"]"#]
+    {
+        let text = file(limit, "ip").replace("ip, ip", "ip") + "\nauthorization: {limits: [a]}";
+        assert_issues(&errors_in(&text), &["authorization.limits[0]"]);
+    }
+}
+
+#[test]
+fn body_behind_forward_auth_warns() {
+    let text = r#"routes: [{id: r, auth: none, allow: "'/a' in request.body"}]"#;
+    let warns = |text: &str| valid(text).warnings.iter().any(|it| it.path == "routes[0]");
+    assert!(!warns(text));
+    assert!(warns(&format!(
+        "{text}\nlisteners: {{http: {{forward_auth: {{proxies: [10.0.0.1]}}}}}}"
+    )));
 }
 
 #[test]
