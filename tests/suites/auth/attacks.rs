@@ -80,7 +80,8 @@ async fn malformed_check_request_is_denied() -> anyhow::Result<()> {
         let mut raw = RawGrpc::connect(node.decide_addr()).await?;
         let response = raw.call_unframed(CHECK, bytes).await.context(what)?;
         let status = denied_status(what, &response)?;
-        ensure!(status == Some(400), "{what}: {status:?}");
+        let expected = if matches!(what, "too long" | "without end") { 413 } else { 400 };
+        ensure!(status == Some(expected), "{what}: {status:?}");
         // The same connection goes on.
         ensure!(denied_status(what, &raw.call(CHECK, &open).await?)?.is_none(), "after {what}");
     }

@@ -59,7 +59,7 @@ providers:
 {sections}"
         );
         let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
-        let node = node.sections(&sections).edge("").start().await?;
+        let node = node.node("data_dir: data").sections(&sections).edge("").start().await?;
         let bootstrap = Bootstrap::new(node.decide_addr(), upstream, "none").with_timeout(TIMEOUT);
         let bootstrap = bootstrap.ext_authz(ExtAuthz { with_request_body, ..ExtAuthz::default() });
         let envoy = Envoy::start(&binary, &bootstrap).await?;

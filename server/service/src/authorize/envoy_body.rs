@@ -82,17 +82,19 @@ fn read(
 }
 
 fn has_no_body(request: &AuthRequest<'_>) -> bool {
-    let (mut has_none, mut has_type) = (false, false);
+    // `Content-Type` shows nothing: MCP's clients send it with every request.
+    let mut has_none = WITHOUT_BODY.contains(&request.method);
     for (name, value) in request.headers.iter() {
         match name {
             "content-length" if length(value) == Some(0) => has_none = true,
             PARTIAL if value == b"false" => has_none = true,
             "content-length" | "transfer-encoding" | PARTIAL => return false,
-            "content-type" => has_type = true,
+            // Envoy buffers nothing of an upgrade.
+            "upgrade" if request.method != "GET" => return false,
             _ => {}
         }
     }
-    has_none || !has_type && WITHOUT_BODY.contains(&request.method)
+    has_none
 }
 
 fn length(value: &[u8]) -> Option<usize> {

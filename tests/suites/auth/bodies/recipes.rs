@@ -98,7 +98,7 @@ async fn each_tool_has_its_scope() -> anyhow::Result<()> {
             );
         }
         for method in [Method::GET, Method::DELETE] {
-            assert_eq!(send(front, method, "/mcp", &headers[..1], "".into()).await?.status, 200);
+            assert_eq!(send(front, method, "/mcp", &headers, "".into()).await?.status, 200);
         }
     }
     Ok(())
