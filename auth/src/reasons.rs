@@ -212,7 +212,7 @@ declare_errors! {
         /// names Tollgate nodes.
         UNREADABLE_RESPONSE = 503 "unreadable",
         /// The route has a concurrency limit or a cost from the response, but the proxy does not
-        /// report when a request ends. Use Tollgate's edge, Envoy as in `docs/proxies.md`, or
+        /// report when a request ends. Use Tollgate's edge, Envoy as in `docs/ext-proc.md`, or
         /// `Authorize` with `can_hold`.
         END_NOT_REPORTED = 503 "end_not_reported",
         /// The process will exit before a queued request of Envoy is due. Retry the request.

@@ -74,10 +74,10 @@ pub(crate) struct RawRoute {
     /// `plan` is short for `{name: plan}`. See `docs/counting.md`.
     #[serde(default)]
     pub(crate) limits: Vec<RawLimitUse>,
-    /// Longest time for which a request behind Envoy holds its slots and estimates. Default: `10m`.
+    /// Longest time for which a request of ext_authz holds its slots and estimates. Default: `10m`.
     ///
-    /// Envoy cannot renew a hold, so set it above Envoy's timeout for the route. The edge renews its
-    /// holds, and ignores this key.
+    /// ext_authz cannot renew a hold, so set it above Envoy's timeout for the route. The edge and
+    /// ext_proc renew their holds, and ignore this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hold_for: Option<Millis<{ millis(HOLD_MIN) }, { millis(HOLD_MAX) }>>,
     /// Whether the edge ends an open WebSocket, stream or upload when its token expires, after the

@@ -144,11 +144,11 @@ fn each_path_of_a_list_is_checked() {
 }
 
 #[test]
-fn held_limit_without_a_holder_warns() {
+fn held_limit_warns_only_with_forward_auth() {
     let text = "limits: {a: {concurrent: 1}}\nroutes: [{id: r, auth: none, limits: [a]}]";
     let warns = |text: &str| valid(text).warnings.iter().any(|it| it.path == "routes[0].limits[0]");
-    assert!(warns(text));
-    assert!(!warns(&text.replace("auth:", "hold_for: 5m, auth:")));
+    assert!(!warns(text));
+    assert!(warns(&format!("{text}\nlisteners: {{http: {{forward_auth: {{proxies: ['::1']}}}}}}")));
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use tollgate_admin_api::role::Permission;
 use tollgate_auth::{Cost, LimitAttribute, Location, OnMissing, Policy, RouteLimit};
 
 use super::Field;
@@ -69,26 +68,20 @@ pub(super) fn warn_of_use(
         );
     }
     let (has_edge, has_forward_auth) = (raw.has_edge(), raw.has_forward_auth());
-    let mut permissions =
-        raw.listeners.grpc.permissions.iter().chain(&raw.listeners.http.permissions);
-    let is_for_code = permissions.any(|it| *it == Permission::Authorize);
-    // `hold_for` shows that the route is meant for Envoy.
-    let has_holder = route.has_action() && has_edge || route.hold_for.is_some() || is_for_code;
-    if limit.hold.is_some() && route.auth != "deny" && (has_forward_auth || !has_holder) {
+    if limit.hold.is_some() && route.auth != "deny" && has_forward_auth {
         field.warn(
             format!(
                 "limit `{name}` must know when a request ends, which forward auth never reports; \
                  such requests get 503"
             ),
-            "use Tollgate's edge; or configure Envoy as in `docs/proxies.md`, and set the route's \
-             `hold_for`; or call `Authorize`, and add `authorize` to the listener's `permissions`",
+            "send them through Tollgate's edge or Envoy's ext_proc, or call `Authorize`",
         );
     }
     let is_at_edge = route.has_action() && has_edge;
     if !limit.wait.is_zero() && has_forward_auth && !is_at_edge && route.auth != "deny" {
         field.warn(
             format!("forward auth cannot queue; limit `{name}` denies such requests at once"),
-            "use Tollgate's edge, or Envoy's ext_authz over gRPC",
+            "use Tollgate's edge, or Envoy with ext_proc or ext_authz over gRPC",
         );
     }
 }
