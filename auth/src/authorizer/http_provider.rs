@@ -245,6 +245,14 @@ impl Authorizer {
             Ok(at) if of_route[at].judge().is_none() => attempts[at].outcome.clone(),
             _ => ambient(AuthnResult::Verified(Arc::new(Identity::approved()))),
         });
+        // Judges that are not asked must not make several credentials look like none.
+        if let AuthnResult::Invalid(CredentialError::Malformed(_)) = presumed.result {
+            for (attempt, provider) in attempts.iter_mut().zip(of_route) {
+                if provider.judge().is_some() {
+                    attempt.outcome = ambient(presumed.result.clone());
+                }
+            }
+        }
         let AuthnResult::Verified(caller) = presumed.result else { return attempts };
         let recorded = self.apply_record(Arc::clone(&caller), false, &mut AuthVerdict::undecided());
         let caller = recorded.unwrap_or(caller);
