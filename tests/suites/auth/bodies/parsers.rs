@@ -17,7 +17,8 @@ use tollgate_tests::{python, tool};
 
 use super::{Gateways, JSON, generate, source};
 
-const ROUTES: &str = "routes:
+const ROUTES: &str = "authorization: {log: none}
+routes:
   - id: api
     auth: none
     upstream: shop
@@ -56,12 +57,13 @@ async fn allowed_bodies_are_read_alike() -> anyhow::Result<()> {
     ];
     ensure!(parsers.iter().all(|lines| lines.len() == count));
 
+    let fronts = all.fronts()?;
     let (mut disputed, mut allowed) = (0, 0);
     for (index, body) in bodies.iter().enumerate() {
         let readings: BTreeSet<_> = parsers.iter().filter_map(|it| query(&it[index])).collect();
         let (shown, mut statuses) = (body.escape_ascii(), BTreeSet::new());
         disputed += usize::from(readings.len() > 1);
-        for front in all.fronts()? {
+        for front in fronts {
             let status = post(front, "/", &[JSON], body.clone()).await?.status;
             statuses.insert(status.as_u16());
             for target in readings.iter().filter(|_| status == 200) {
