@@ -44,7 +44,7 @@ steps:
   # The upstream fails before any output.
   - {bill: /flat, model: "${it}", each: ["500", reset], expect: {fixed: 5}}
   - {bill: /priced, model: "500", needs: ends, expect: {fixed: 5, by_status: 1, by_member: 0, by_header: 7, by_tokens: 0, settled: "*upstream_error"}}
-  - {bill: /priced, model: "${it}", each: [error, headers], needs: empty_failures, expect: {fixed: 5, by_status: 10, by_member: 0, by_header: 7, by_tokens: 0}}
+  - {bill: /priced, model: "${it}", each: [error later, headers later], until: x-cost, then: finish, needs: empty_failures, expect: {fixed: 5, by_status: 10, by_member: 0, by_header: 7, by_tokens: 0}}
   - {bill: /priced, model: reset, needs: ends, expect: {fixed: 5, by_status: 1, by_member: 0, by_header: 0, by_tokens: 0}}
   - {bill: /late-priced, model: hang, needs: ends, expect: {fixed: 5, by_status: 2, by_member: 0, by_header: 0, by_tokens: 0}}
   # The client leaves, or the stream breaks after output.
@@ -52,14 +52,14 @@ steps:
   - {bill: /priced, model: hang, until: "", needs: unanswered, expect: &unanswered {fixed: 5, by_status: 10, by_member: 40, by_header: 50, by_tokens: 10}}
   - {bill: /late-priced, model: hang, headers: {grpc-timeout: 800m}, needs: unanswered, expect: *unanswered}
   - {bill: /priced, model: wait, until: delta, needs: prompts, expect: &stopped {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 11, settled: "*approximated estimated=true"}}
-  - {bill: /priced, model: cut, needs: prompts, expect: *stopped}
+  - {bill: /priced, model: cut later, until: delta, then: finish, needs: prompts, expect: *stopped}
   - {bill: /priced, model: finish, until: finish_reason, then: leave_and_finish, needs: reading_on, expect: {fixed: 5, by_status: 10, by_member: 20, by_header: 7, by_tokens: 30}}
   - {bill: /priced, model: wait, until: delta, body: {reasoning_effort: high}, needs: ends, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100}}
   # A success without the values.
   - {bill: /priced, model: "200", needs: ends, expect: {fixed: 5, by_status: 10, by_member: 40, by_header: 7, by_tokens: 100, settled: "*no_usage estimated=true"}}
   - {bill: /priced, model: long, needs: missing_usage, expect: {by_tokens: 160}}
   - {bill: /background, model: "200", body: {background: true, max_output_tokens: 8000}, needs: background, expect: {by_tokens: 8000}}
-  - {bill: /background, model: headers, body: {background: true, max_output_tokens: 8000}, needs: prompt_reading, expect: {by_tokens: 8000}}
+  - {bill: /background, model: headers later, until: x-cost, then: finish, body: {background: true, max_output_tokens: 8000}, needs: prompt_reading, expect: {by_tokens: 8000}}
   - {bill: /background, model: "200", body: {background: true, max_tokens: 1}, needs: background, expect: {by_tokens: 0}}
   # The price is that of the admission.
   - bill: /repriced

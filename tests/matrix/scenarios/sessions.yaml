@@ -8,20 +8,20 @@ config:
   tiers:
     pro: {of-sessions: 2}
   routes:
-    session: {auth: sessions, limits: [of-sessions]}
+    signed-in: {auth: sessions, limits: [of-sessions]}
     session-formatted: {auth: sessions, error_format: {body: {code: "{status}"}}}
 steps:
-  - {request: /session, headers: {cookie: sid=ann}, times: 2, expect: {status: 200, upstream: {x-user-id: ann, x-client-tier: pro}}}
-  - {request: /session, headers: {cookie: sid=ann}, expect: {status: 429}}
-  - {request: /session, headers: {cookie: sid=bob}, expect: {status: 200, upstream: {x-user-id: bob}}}
-  - {request: /session, headers: {cookie: sid=bob}, expect: {status: 429}}
+  - {request: /signed-in, headers: {cookie: sid=ann}, times: 2, expect: {status: 200, upstream: {x-user-id: ann, x-client-tier: pro}}}
+  - {request: /signed-in, headers: {cookie: sid=ann}, expect: {status: 429}}
+  - {request: /signed-in, headers: {cookie: sid=bob}, expect: {status: 200, upstream: {x-user-id: bob}}}
+  - {request: /signed-in, headers: {cookie: sid=bob}, expect: {status: 429}}
   - request: "${it}"
-    each: [/session, /session-formatted]
+    each: [/signed-in, /session-formatted]
     expect: {status: 302, reason: nothing_shown, location: "*/login", set-cookie: "*state=", cache-control: no-store, www-authenticate: null}
-  - request: /session
+  - request: /signed-in
     headers: {cookie: sid=stale}
     expect: {status: 401, reason: service_unauthenticated, www-authenticate: Login, body: log in again}
-  - request: /session
+  - request: /signed-in
     headers: {cookie: sid=banned}
     expect: {status: 403, reason: service_forbidden, content-type: text/html}
-  - {request: /session, headers: {cookie: "sid=${it}"}, each: [broken, page], expect: {status: 503, reason: introspection_failed}}
+  - {request: /signed-in, headers: {cookie: "sid=${it}"}, each: [broken, page], expect: {status: 503, reason: introspection_failed}}

@@ -10,7 +10,7 @@ use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
 use super::model::{DELTA, DONE, LONG_EVENTS, Model, TOKENS};
-use super::{STREAM, TIMEOUT, open, remaining, send, status, wait_remaining};
+use super::{STREAM, TIMEOUT, open, read_until, remaining, send, status, wait_remaining};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
 pub(super) const HELD: u64 = 100;
@@ -73,7 +73,7 @@ pub(super) async fn expect_costs(
         let before = remaining(node, "tokens").await?;
         let mut stream = send(proxy, path, action).await?;
         if *action == "wait" {
-            ensure!(status(&mut stream).await? == 200);
+            read_until(&mut stream, Some("delta")).await?;
         } else {
             let _may_be_reset = stream.read_to_end(&mut Vec::new()).await;
         }
@@ -99,21 +99,20 @@ pub(super) const ENDS: [(&str, &str, u64); 9] = [
 ];
 
 /// Further ends, of proxies that show Tollgate both bodies.
-pub(super) const ENDS_WITH_PROMPT: [(&str, &str, u64); 9] = [
+pub(super) const ENDS_WITH_PROMPT: [(&str, &str, u64); 7] = [
     ("/chat", "stream", TOKENS),
     ("/gone", "json", 0),
     ("/late", "hang", 0),
     ("/chat", "headers", 0),
     ("/chat", "wait", 1),
     ("/chat", "failed", 3),
-    ("/chat", "cut_json", 1),
-    ("/chat", "cut_long_json", 500),
     ("/own", "json", 202),
 ];
 
 #[tokio::test]
 async fn each_end_is_settled_once() -> anyhow::Result<()> {
-    let all = [&ENDS[..], &ENDS_WITH_PROMPT, &[("/trailer", "json", 9)]].concat();
+    let own = [("/trailer", "json", 9), ("/chat", "cut_json", 1), ("/chat", "cut_long_json", 500)];
+    let all = [&ENDS[..], &ENDS_WITH_PROMPT, &own].concat();
     at_both_edges(async |_, node, edge| expect_costs(node, edge, &all).await).await
 }
 

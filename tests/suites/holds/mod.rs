@@ -43,6 +43,18 @@ async fn status(stream: &mut TcpStream) -> anyhow::Result<u16> {
     Ok(str::from_utf8(&start[9..])?.parse()?)
 }
 
+/// Reads until the text has come, or without one until the connection ends.
+pub(crate) async fn read_until(stream: &mut TcpStream, text: Option<&str>) -> anyhow::Result<()> {
+    let mut read = Vec::new();
+    while !text.is_some_and(|text| String::from_utf8_lossy(&read).contains(text)) {
+        if tokio::time::timeout(TIMEOUT, stream.read_buf(&mut read)).await?.unwrap_or(0) == 0 {
+            anyhow::ensure!(text.is_none(), "the response lacks {text:?}");
+            break;
+        }
+    }
+    Ok(())
+}
+
 /// Opens a stream that lasts until the model finishes, and returns its status.
 async fn open(proxy: SocketAddr, path: &str) -> anyhow::Result<(u16, TcpStream)> {
     let mut stream = send(proxy, path, "wait").await?;

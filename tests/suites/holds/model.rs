@@ -105,10 +105,12 @@ async fn serve(
     seen.lock().last_body.clone_from(&body);
     let id = seen.lock().add(stream.get_ref().as_fd().try_clone_to_owned()?.into(), &head);
     let action = header(&head, "x-do").unwrap_or("json");
+    // A proxy may drop the bytes that come just before a break.
+    let (action, is_later) = action.strip_suffix(" later").map_or((action, false), |it| (it, true));
     let (first, last) =
         response(action, str::from_utf8(&body)?.contains(r#""include_usage":true"#));
     stream.write_all(first.as_bytes()).await?;
-    if ["wait", "finish", "hang", "upgrade", "deaf"].contains(&action) {
+    if is_later || ["wait", "finish", "hang", "upgrade", "deaf"].contains(&action) {
         tokio::select! {
             _ = finished.changed() => {}
             _ = stream.read_u8(), if action != "deaf" => {}

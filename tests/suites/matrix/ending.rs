@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tollgate_tests::envoy::{Envoy, binary_or_skip};
 use tollgate_tests::held_port::HeldPort;
@@ -18,6 +18,7 @@ use super::service::ServiceCall;
 use crate::holds::ext_proc::Recipe;
 use crate::holds::model::Model;
 use crate::holds::proxies::recipe;
+use crate::holds::read_until;
 use crate::yaml;
 
 /// The client that pays for these requests.
@@ -45,6 +46,7 @@ pub(super) struct Ending {
 pub(super) enum Then {
     #[default]
     Leave,
+    Finish,
     LeaveAndFinish,
     Reload(Value),
     KillProxy,
@@ -117,7 +119,7 @@ impl Ending {
     pub(super) fn report(&self) -> Value {
         let cost = json!({"header:x-cost": "7"});
         let has_deadline = self.headers.contains_key("grpc-timeout");
-        match (&*self.model, &self.then) {
+        match (self.model.trim_end_matches(" later"), &self.then) {
             _ if self.path.starts_with("/gone") => json!({"end": "not_started"}),
             ("json", _) | (_, Then::Reload(_)) => {
                 let values = json!({"header:x-cost": "7", "body:/usage/completion_tokens": "20"});
@@ -178,18 +180,6 @@ impl Ending {
         read_until(&mut stream, self.until.as_deref()).await?;
         Ok(Some(stream))
     }
-}
-
-/// Reads until the text has come, or without one until the connection ends.
-pub(super) async fn read_until(stream: &mut TcpStream, text: Option<&str>) -> anyhow::Result<()> {
-    let mut read = Vec::new();
-    while !text.is_some_and(|text| String::from_utf8_lossy(&read).contains(text)) {
-        if tokio::time::timeout(TIMEOUT, stream.read_buf(&mut read)).await?.unwrap_or(0) == 0 {
-            ensure!(text.is_none(), "the response lacks {text:?}");
-            break;
-        }
-    }
-    Ok(())
 }
 
 /// Each limit's hits beyond those `before`, and the sum of the `held` ones.

@@ -200,7 +200,7 @@ impl<'a> Runner<'a> {
         match &ending.then {
             Then::KillProxy => return Ok(()),
             Then::Reload(patch) => self.reload(patch).await?,
-            Then::Leave | Then::LeaveAndFinish => {}
+            Then::Leave | Then::Finish | Then::LeaveAndFinish => {}
         }
         call.end(self.deployment.api_addresses(turn + 2).http, ending.report()).await
     }
@@ -215,10 +215,12 @@ impl<'a> Runner<'a> {
                     self.deployment.models.model.finish();
                 }
             }
-            Then::Reload(patch) => {
-                self.reload(patch).await?;
+            Then::Finish | Then::Reload(_) => {
+                if let Then::Reload(patch) = &ending.then {
+                    self.reload(patch).await?;
+                }
                 self.deployment.models.model.finish();
-                ending::read_until(&mut stream.context("no stream")?, None).await?;
+                crate::holds::read_until(&mut stream.context("no stream")?, None).await?;
             }
             Then::KillProxy => {
                 let step = self.step;

@@ -80,6 +80,8 @@ struct Pending {
     is_repeated: bool,
     /// Whether it ends a request that has estimates.
     has_costs: bool,
+    /// See [`Hold::is_shared`].
+    is_shared: bool,
 }
 
 /// One request's slots and estimates. Dropping it ends them; without costs, they spend nothing.
@@ -89,6 +91,8 @@ pub struct Hold {
     client: Option<IpAddr>,
     stage: Stage,
     has_costs: bool,
+    /// Whether another process may settle the request first, so that its holds are not lost then.
+    pub(crate) is_shared: bool,
 }
 
 enum Stage {
@@ -131,6 +135,7 @@ impl Holder {
             client,
             stage: Stage::Asked,
             has_costs: false,
+            is_shared: false,
         }
     }
 
@@ -158,7 +163,10 @@ impl Holder {
             self.end_of_round(state.round + 1)
         });
         let stage = Stage::Running(HoldAction::Cancel);
-        (Hold { holder: Arc::clone(self), id, client, stage, has_costs }, confirmed)
+        (
+            Hold { holder: Arc::clone(self), id, client, stage, has_costs, is_shared: false },
+            confirmed,
+        )
     }
 
     /// Waits until the ends of this client's earlier requests were sent, if any are pending. A client
@@ -247,7 +255,7 @@ impl Holder {
                     false
                 }
                 (UpdateResult::Failed, HoldAction::Settle(_)) => true,
-                (UpdateResult::Unknown, HoldAction::Settle(_)) => !is_repeated,
+                (UpdateResult::Unknown, HoldAction::Settle(_)) => !is_repeated && !sent.is_shared,
                 (UpdateResult::Unknown, HoldAction::Renew(_)) => state.running.remove(&update.id),
                 _ => false,
             };
@@ -269,11 +277,13 @@ impl Holder {
             until,
             is_repeated: false,
             has_costs: false,
+            is_shared: false,
         });
         self.wake.notify_one();
     }
 
-    fn end(&self, id: ReservationId, action: HoldAction, client: Option<IpAddr>, has_costs: bool) {
+    fn end(&self, hold: &Hold, action: HoldAction) {
+        let Hold { id, client, has_costs, is_shared, .. } = *hold;
         let update = HoldUpdate { id, action };
         if self.local.as_ref().is_some_and(|decider| decider.update_local_hold(&update)) {
             return;
@@ -281,7 +291,7 @@ impl Holder {
         let mut state = self.state.lock();
         self.push(&mut state, id, update.action, Duration::ZERO);
         if let Some(end) = state.pending.last_mut() {
-            end.has_costs = has_costs;
+            (end.has_costs, end.is_shared) = (has_costs, is_shared);
         }
         self.last_end(client).store(state.round + 1, Ordering::Relaxed);
     }
@@ -323,7 +333,7 @@ impl Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        let Self { holder, id, client, stage, has_costs } = self;
+        let Self { holder, id, stage, has_costs, .. } = self;
         let mut state = holder.state.lock();
         let action = match std::mem::replace(stage, Stage::Ended) {
             Stage::Asked if state.pending.len() < PENDING_MAX => {
@@ -337,6 +347,6 @@ impl Drop for Hold {
             _ => return,
         };
         drop(state);
-        holder.end(*id, action, *client, *has_costs);
+        self.holder.end(self, action);
     }
 }

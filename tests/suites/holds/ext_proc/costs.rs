@@ -12,7 +12,7 @@ use tollgate_tests::tollgate::Tollgate;
 
 use super::super::costs::{ENDS, ENDS_WITH_PROMPT, expect_costs, open_websocket, sections};
 use super::super::model::{DELTA, DONE, Model, TOKENS};
-use super::super::{STREAM, TIMEOUT, open, remaining, send, status, wait_remaining};
+use super::super::{STREAM, TIMEOUT, open, read_until, remaining, send, status, wait_remaining};
 use super::{DUPLEX, Recipe, lacks_envoy};
 use crate::listeners::closed::{create_token, start_agent};
 
@@ -56,6 +56,11 @@ async fn recipe_charges_like_the_edge() -> anyhow::Result<()> {
         let (node, proxy) = (node.http_addr(), envoy.address());
         expect_costs(node, proxy, &[&ENDS[..], &ENDS_WITH_PROMPT].concat()).await?;
         expect_streams(&model, node, proxy).await?;
+        let before = remaining(node, "tokens").await?;
+        let mut cut = send(proxy, "/chat", "cut_long_json later").await?;
+        read_until(&mut cut, Some(&"word".repeat(500))).await?;
+        model.finish();
+        wait_remaining(node, "tokens", before - 500, TIMEOUT).await?;
         // The estimate reads the body before the decision.
         let large = r#"{"max_tokens":9001}"#;
         ensure!(http::post(proxy, "/money", &[JSON], large).await?.status == 429);

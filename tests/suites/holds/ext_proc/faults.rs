@@ -15,7 +15,7 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
 use super::super::model::{DONE, Model, TOKENS};
-use super::super::{TIMEOUT, open, remaining, send, wait_remaining};
+use super::super::{TIMEOUT, open, read_until, remaining, send, wait_remaining};
 use super::{DUPLEX, Recipe, lacks_envoy};
 use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
@@ -64,8 +64,9 @@ async fn upstream_never_has_a_ninth_request() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
+    let keys = "  data_dir: data\n  durability: os\n";
     let options = ClusterOptions { limits: LIMITS, sections: SECTIONS, ..Default::default() };
-    let options = ClusterOptions { has_fixed_decide: true, ..options };
+    let options = ClusterOptions { has_fixed_decide: true, keys, ..options };
     let mut cluster = Cluster::start_with_options(options).await?;
     wait_level(&cluster, NEW).await?;
     let nodes = Vec::from_iter(cluster.nodes().iter().map(|node| node.addresses().decide));
@@ -110,6 +111,7 @@ async fn restart_under_stream(mode: &str, finishes: bool) -> anyhow::Result<(Str
     let before = remaining(node.http_addr(), "tokens").await?;
     let (status, mut stream) = open(envoy.address(), "/chat").await?;
     ensure!(status == 200);
+    read_until(&mut stream, Some("delta")).await?;
     node.process().signal(Signal::Terminate)?;
     node.wait_events("closing", 1).await?;
     if finishes {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use http::StatusCode;
 use tollgate_auth::{ResponseCost, RouteLimit};
 use tollgate_core::bill::BillId;
 use tollgate_core::response::{Output, ResponseSummary};
@@ -144,12 +145,12 @@ impl Charges {
             Output::Opaque => self.meter.usage_format().is_some(),
             Output::Text => false,
         };
-        // Envoy shows a failure before the head as a response.
-        is_open.then(|| PendingCosts {
-            id: ticket.id,
-            left: self.costs(&left),
-            failed: self.costs(&self.response(self.has_head)),
-            has_deadline: self.has_deadline,
+        is_open.then(|| {
+            let mut failed = self.response(true);
+            // If a break follows the head at once, neither this node's reply nor the head gets out.
+            failed.status.get_or_insert(StatusCode::BAD_GATEWAY.as_u16());
+            let (left, failed) = (self.costs(&left), self.costs(&failed));
+            PendingCosts { id: ticket.id, left, failed, has_deadline: self.has_deadline }
         })
     }
 
@@ -159,6 +160,8 @@ impl Charges {
         let costs = self.costs(&response);
         if let Some((mut hold, _)) = self.holds.take() {
             hold.set_costs(&costs);
+            // Envoy reports its last metadata if the stream ends before a later reply arrives.
+            hold.is_shared = self.bill.is_some();
         }
         match (self.receipt.take().filter(|_| !response.reached_upstream), self.bill) {
             (None, _) => {}
