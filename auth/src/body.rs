@@ -40,8 +40,9 @@ impl BodyError {
         let (reason, cause) = match self {
             Self::Unavailable => (
                 reasons::VALUE_UNAVAILABLE,
-                "the proxy did not supply the request body; Envoy needs `with_request_body` with \
-                 `pack_as_bytes`, and a caller of `Authorize` sends `body` in `values`",
+                "the proxy did not supply the request body; ext_authz needs `with_request_body` \
+                 with `pack_as_bytes`, and `tollgate.sends_body` or a Content-Length; a caller of \
+                 `Authorize` sends `body` in `values`",
             ),
             Self::Fault(BodyFault::TooLarge) => {
                 (reasons::BODY_TOO_LARGE, "the request body is too large")

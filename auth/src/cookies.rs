@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use tollgate_core::cookie::{Cookie, cookies, values_read_as};
-use tollgate_core::query::Syntax;
+use tollgate_core::lenient_name::is_read_as;
+use tollgate_core::query::{Syntax, decode};
 
 use crate::Headers;
 
@@ -22,6 +23,21 @@ pub(crate) fn read_as<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<It
         let may_hide = line.contains(&b',') && values_read_as(line, name, syntax).next().is_none();
         values_read_as(line, name, if may_hide { Syntax::Lenient } else { syntax })
     })
+}
+
+/// Whether some server finds a cookie of this name that [`values_of`] does not.
+pub(crate) fn has_hidden_twin(headers: &Headers<'_>, name: &str) -> bool {
+    let is_separator = |letter: char| matches!(letter, ';' | ',') || letter.is_whitespace();
+    let count_in = |line| {
+        let line = String::from_utf8_lossy(line);
+        let names = line.split_inclusive('=').enumerate().filter_map(|(at, text)| {
+            let text = text.strip_suffix('=')?.trim_end();
+            // Any other `=` belongs to a value.
+            text.rsplit_once(is_separator).map(|(_, sent)| sent).or((at == 0).then_some(text))
+        });
+        names.filter(|sent| is_read_as(&decode(sent), name)).count()
+    };
+    headers.all("cookie").map(count_in).sum::<usize>() > values_of(headers, name).count()
 }
 
 /// The value of a cookie, if there is one. `None` if servers may read different values.

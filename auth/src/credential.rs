@@ -58,7 +58,11 @@ impl CredentialSource {
                 .transpose(),
             Self::Cookie(name) => {
                 let values = cookies::values_of(&request.headers, name);
-                at_most_one(values.filter(|value| !value.is_empty()))?.map(parse_header).transpose()
+                let value = at_most_one(values.filter(|value| !value.is_empty()))?;
+                if value.is_some() && cookies::has_hidden_twin(&request.headers, name) {
+                    return Err(MULTIPLE);
+                }
+                value.map(parse_header).transpose()
             }
         }
     }

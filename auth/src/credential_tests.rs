@@ -96,6 +96,10 @@ fn cookie_name_must_be_unique() {
         ("xsid=abc; sids=1", Ok(None)),
         ("sid=abc; sid=def", Err(MULTIPLE)),
         ("sid=abc,sid=def", Err(MULTIPLE)),
+        ("sid =def; sid=abc", Err(MULTIPLE)),
+        ("sid=abc; a=1 sid=def", Err(MULTIPLE)),
+        ("sid=abc; %73ID[]=def", Err(MULTIPLE)),
+        ("a=sid=1&sid=2; sid=abc; sid=abc", Ok(Some("abc"))),
         ("sid=a b", Err(CredentialError::Malformed(reasons::UNREADABLE_CREDENTIAL))),
     ] {
         let sid = sid.map(|sid| sid.map(str::to_owned));

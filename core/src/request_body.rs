@@ -11,7 +11,7 @@ pub const FORM_KEY: &str = "tollgate.form:";
 
 /// Followed by a JSON pointer: the value of a member that expressions read, or each value if the
 /// pointer has a `*`. A number with a fraction is a list with its text, which no second parser
-/// rounds. A value that expressions cannot read is `{}`.
+/// rounds. A value that expressions cannot read is `{}`, and an element without the member `[]`.
 pub const MEMBER_KEY: &str = "tollgate.member:";
 
 /// The values of a form's `_method` fields.

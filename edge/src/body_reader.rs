@@ -286,6 +286,9 @@ impl Member {
 
 /// A value that every parser reads alike.
 fn scalar(written: &str) -> Option<Value> {
+    if written.is_empty() {
+        return Some(Value::Array(Vec::new()));
+    }
     if let Ok(number) = written.parse::<f64>() {
         let value = if number.fract() == 0.0 { (number as i64).into() } else { [written].into() };
         return (number.abs() <= INTEGER_MAX).then_some(value);

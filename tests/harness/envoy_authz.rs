@@ -27,6 +27,15 @@ pub struct ExtAuthz {
 }
 
 impl ExtAuthz {
+    /// The virtual host's settings, if it needs any.
+    pub(crate) fn per_host(&self) -> Option<Value> {
+        let kind =
+            "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute";
+        let settings = json!({"context_extensions": {"tollgate.sends_body": "true"}});
+        let config = json!({EXT_AUTHZ_FILTER: {"@type": kind, "check_settings": settings}});
+        self.with_request_body.is_some().then_some(config)
+    }
+
     /// The filter.
     pub(crate) fn filter(&self, timeout: Duration) -> Value {
         let timeout = format!("{}s", timeout.as_secs_f64());

@@ -244,6 +244,7 @@ impl Bootstrap {
                     "use_remote_address": true,
                     "route_config": {"virtual_hosts": [{
                         "name": "all", "domains": ["*"], "routes": self.routes(),
+                        "typed_per_filter_config": self.ext_authz.as_ref().and_then(ExtAuthz::per_host),
                     }]},
                     "http_filters": self.http_filters(),
                 },

@@ -106,7 +106,7 @@ pub(crate) fn counterparts(workspace: &Workspace) -> Vec<Variable> {
         find("TOLLGATE_CHROMIUM", || browser().context("chromium is not on PATH")),
         find("TOLLGATE_HELM", || helm(workspace)),
         find("TOLLGATE_HAPROXY", || on_path("haproxy").or_else(|_| unpack_haproxy(&tools))),
-        find("TOLLGATE_OPA", || conda("opa", "open-policy-agent>=1")),
+        find("TOLLGATE_OPA", || conda("opa", "opa>=1")),
         find("TOLLGATE_OAUTH2_PROXY", || conda("oauth2-proxy", OAUTH2_PROXY)),
         find("TOLLGATE_GO", || on_path("go")),
         find("TOLLGATE_PEBBLE", || go_install(&tools.join("pebble"), PEBBLE)),

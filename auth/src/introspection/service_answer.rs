@@ -91,7 +91,7 @@ fn read_session(
         return Err(NOT_JSON);
     }
     let (mut claims, bytes): (Claims, usize) = parsed.unwrap_or_default();
-    let is_ended = claims.get("active") == Some(&Value::Bool(false));
+    let is_ended = claims.get("active").is_some_and(|active| *active != true);
     let bytes = bytes + add_headers(&mut claims, response.headers(), &settings.mapping)?;
     let token = ActiveToken::from_service(claims, bytes, has_credential, settings);
     let identity = &token.identity;

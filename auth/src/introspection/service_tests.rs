@@ -56,6 +56,7 @@ fn only_a_named_caller_has_a_session() {
         ("200|x-user: ann|x-user: bob|", "response"),
         (r#"200|{"header:X-User": "ann"}"#, "401 no_session"),
         (r#"200|{"id": "ann", "active": false}"#, "401 no_session"),
+        (r#"200|{"id": "ann", "active": "false"}"#, "401 no_session"),
         (r#"200|{"result": false}"#, "401 no_session"),
         ("200|{}", "401 no_session"),
         ("200|null", "401 no_session"),

@@ -71,6 +71,9 @@ impl Member {
             return Ok(values.pop().map(|_| Value::Null));
         }
         for value in &mut values {
+            if value.as_array().is_some_and(Vec::is_empty) {
+                *value = Value::Null;
+            }
             if let Some(fraction) = value.get(0).and_then(|it| it.as_str()?.parse::<f64>().ok()) {
                 *value = fraction.into();
             }

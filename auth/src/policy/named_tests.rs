@@ -37,6 +37,7 @@ fn members_have_their_json_types() {
         ("'/a' in request.body", "[{}]", "allow"),
         ("'/a' in request.body", "[]", "deny"),
         ("request.body['/a/*'].all(it, it != 'x')", "[]", "allow"),
+        ("request.body['/a/*/b'].all(it, it == 'x')", r#"["x",[]]"#, "deny"),
         ("!('x' in request.body['/a/*'])", r#"["y","x"]"#, "deny"),
     ] {
         assert_eq!(outcome(source, Some(entry), ""), expected, "{source} {entry}");

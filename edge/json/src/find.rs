@@ -15,7 +15,7 @@ use super::{BudgetError, Json, Pointer};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found<'a> {
     /// Each value as it is written, under its name in any letter case. There are no more than one
-    /// beyond [`Self::VALUES_MAX`].
+    /// beyond [`Self::VALUES_MAX`]. An empty text stands for an element of `*` that lacks the member.
     pub values: Vec<&'a str>,
     /// Whether some parser finds other values than one that compares names exactly.
     pub is_ambiguous: bool,
@@ -66,7 +66,7 @@ impl<'a> Found<'a> {
             let node = Node::Text((*value).into());
             node.scalar().map(Into::into).or_else(|| node.is_null().then(String::new))
         };
-        self.values.iter().map(text).collect()
+        self.values.iter().filter(|value| !value.is_empty()).map(text).collect()
     }
 }
 
@@ -139,9 +139,22 @@ impl<'a> Search<'a> {
             self.found[cursor.position].is_ambiguous |=
                 !selects_elements(token) && !elements.is_empty();
         }
+        let last_wildcards = steps.iter().filter(|(token, cursor)| {
+            **token == Token::Wildcard && !cursor.tokens.contains(&Token::Wildcard)
+        });
+        let last_wildcards = Vec::from_iter(last_wildcards.map(|(_, cursor)| cursor.position));
         for (at, element) in elements.iter().enumerate() {
             let selected = steps.iter().filter(|(token, _)| token.matches_index(at));
-            self.visit(as_written(element), &Vec::from_iter(selected.map(|(_, it)| *it)))?;
+            let cursors = Vec::from_iter(selected.map(|(_, it)| *it));
+            let counts =
+                Vec::from_iter(last_wildcards.iter().map(|it| self.found[*it].values.len()));
+            self.visit(as_written(element), &cursors)?;
+            for (position, before) in last_wildcards.iter().zip(counts) {
+                let values = &mut self.found[*position].values;
+                if values.len() == before && before <= Found::VALUES_MAX {
+                    values.push("");
+                }
+            }
         }
         Ok(())
     }
@@ -185,7 +198,7 @@ mod tests {
             ("/a/b", r#"{"a":" {\"b\":1}"}"#, "", true),
             ("/a/b", r#"{"a":"auto"}"#, "", false),
             ("/a/0", r#"{"a":"auto"}"#, "", true),
-            ("/a/*/b", r#"{"a":[{"b":1},{},{"b":null}]}"#, "1 null", false),
+            ("/a/*/b", r#"{"a":[{"b":1},{},{"b":null}]}"#, "1  null", false),
             ("/a/*", r#"{"a":{"0":1}}"#, "", true),
         ] {
             let pointer = Pointer::parse(pointer).unwrap();

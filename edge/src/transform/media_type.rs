@@ -74,6 +74,10 @@ pub(crate) fn canonical_json_type(text: &str) -> Option<HeaderValue> {
         }
     }
     if has_charset {
+        // The word may have stood between quotes.
+        if forwarded.matches('"').count() % 2 == 1 {
+            forwarded.truncate(forwarded.find(';')?);
+        }
         forwarded.push_str("; charset=utf-8");
     }
     HeaderValue::try_from(forwarded.into_bytes()).ok()

@@ -40,6 +40,7 @@ steps:
   - {request: /body-policy, needs: body_rules, expect: {status: 200}}
   - {<<: *json, request: /body-list, body: {tools: [{type: function}]}}
   - {<<: *json, request: /body-list, body: {tools: [{type: function}, {type: shell}]}, expect: {status: 403}}
+  - {<<: *json, request: /body-list, body: {tools: [{type: function}, {name: shell}]}, expect: {status: 403}}
   - {<<: *json, request: /body-shadow, body: "{", needs: routes}
   - {<<: *json, request: /body-when, times: 2}
   - {<<: *json, request: /body-when, body: {model: large}, expect: {status: 200, left: {big-model: 0}}}

@@ -14,7 +14,11 @@ use crate::snapshot::Authorization;
 
 const PARTIAL: &str = "x-envoy-auth-partial-body";
 
-/// The methods whose requests have no body unless a header announces one.
+/// The context extension that says that the filter has `with_request_body`. Without that setting,
+/// the check for a chunked body looks like the check for none.
+const SENDS_BODY_KEY: &str = "tollgate.sends_body";
+
+/// The methods whose requests usually have neither a body nor its length.
 const WITHOUT_BODY: [&str; 4] = ["GET", "HEAD", "DELETE", "OPTIONS"];
 
 /// What Envoy writes for a byte that is not UTF-8, unless it has `pack_as_bytes`.
@@ -83,7 +87,8 @@ fn read(
 
 fn has_no_body(request: &AuthRequest<'_>) -> bool {
     // `Content-Type` shows nothing: MCP's clients send it with every request.
-    let mut has_none = WITHOUT_BODY.contains(&request.method);
+    let mut has_none = WITHOUT_BODY.contains(&request.method)
+        && request.context_value(SENDS_BODY_KEY) == Some("true");
     for (name, value) in request.headers.iter() {
         match name {
             "content-length" if length(value) == Some(0) => has_none = true,

@@ -1,10 +1,6 @@
 //! The settings of the edge's routes that also apply behind Envoy's ext_proc.
 
-use tollgate_edge::{Action, Route};
-
-/// The longest body of a route without an upstream, which has no `max_body_size`.
-/// A prompt can have several images.
-const BODY_BYTES_MAX: u64 = 32 << 20;
+use tollgate_edge::{Action, BodyReader, Route};
 
 /// How a request is followed to its end.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +14,7 @@ pub struct RouteSettings {
 
 impl Default for RouteSettings {
     fn default() -> Self {
-        Self { closes_on_expiry: false, may_ask: true, body_bytes_max: BODY_BYTES_MAX }
+        Self { closes_on_expiry: false, may_ask: true, body_bytes_max: BodyReader::DEFAULT_BYTES }
     }
 }
 

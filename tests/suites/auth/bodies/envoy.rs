@@ -53,6 +53,8 @@ async fn missing_body_names_the_setting() -> anyhow::Result<()> {
         "{response:?}"
     );
     assert_eq!(chunked(front, "/chat", JSON.1, "{}", "0\r\n\r\n").await?, 503);
+    // Envoy's check for a chunked `GET` is the same.
+    assert_eq!(all.envoy.get("/chat", &[]).await?.status, 503);
     assert_eq!(upstream.received(), 0);
     assert_eq!(post(front, "/open", &[JSON], "{}").await?.status, 200);
     Ok(())

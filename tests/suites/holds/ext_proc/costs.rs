@@ -31,7 +31,7 @@ async fn expect_streams(model: &Model, node: SocketAddr, proxy: SocketAddr) -> a
             [("x-do", "stream"), ("content-encoding", encoding), ("accept-encoding", "br")];
         let response = http::post(proxy, "/chat?a=1", &headers, body).await?;
         ensure!(response.text() == [DELTA, DONE].concat(), "{response:?}");
-        ensure!(response.header("ratelimit").is_some_and(|it| it.contains("slots")));
+        ensure!(response.header("ratelimit").is_some_and(|it| it.contains("calls")));
         let head = model.seen.lock().last_head.clone();
         ensure!(head.starts_with("POST /chat?a=1 ") && head.contains("accept-encoding: identity"));
     }

@@ -10,7 +10,7 @@ use super::jwt::{claim_mapping, credential_sources, is_token};
 use super::{Field, Inputs, limit_sources};
 use crate::authorization::{Introspection, Provider, ProviderSettings};
 use crate::raw::lengths::PROVIDER_LIST_MAX;
-use crate::raw::{RawHttpProvider, RawServiceProtocol};
+use crate::raw::{RawClaims, RawHttpProvider, RawServiceProtocol};
 use crate::validate::is_header_name;
 
 /// The operator names the one URL, so any network will do, as for an upstream.
@@ -61,7 +61,13 @@ pub(super) fn validate(
     }
     let sent = sent(&field.key("send"), raw.send.as_deref(), protocol, &sources);
     let calls_max = field.key("max_requests").integer(raw.max_requests);
-    let mapping = claim_mapping(&field.key("claims"), &raw.claims);
+    let mut mapping = claim_mapping(&field.key("claims"), &raw.claims);
+    // Beside a user's own claim, a stray `client_id` must not make a session of an answer without it.
+    let default = RawClaims::default();
+    let has_own_user = !raw.claims.user.is_empty() && raw.claims.user != default.user;
+    if has_own_user && raw.claims.client == default.client {
+        mapping.client.clear();
+    }
     let settings = Settings {
         claims: jwt::Settings { name: name.into(), mapping, ..jwt::Settings::default() },
         prefixes: Vec::new(),
