@@ -49,6 +49,7 @@ static_resources:
                 - generic_key: {descriptor_key: bill, descriptor_value: "%FILTER_STATE(tollgate.bill:PLAIN)%"}
                 - generic_key: {descriptor_key: sent, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_TX_BEG)%", default_value: "-"}
                 - generic_key: {descriptor_key: flags, descriptor_value: "%RESPONSE_FLAGS%", default_value: "-"}
+                - generic_key: {descriptor_key: details, descriptor_value: "%RESPONSE_CODE_DETAILS%", default_value: "-"}
           - name: envoy.filters.http.ext_proc
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor

@@ -182,7 +182,7 @@ mod tests {
     fn core_buffer_budget_is_enforced() {
         let buffers = BufferBudget::default();
         let body = |length: usize| Full::new(Bytes::from(vec![0; length]));
-        let read = |length| buffers.collect(&mut body(length), usize::MAX).now_or_never().unwrap();
+        let read = |length| buffers.collect(&mut body(length), u64::MAX).now_or_never().unwrap();
         let max = HELD_MAX / 2;
         let (first, second) = (read(max).unwrap(), read(max).unwrap());
         assert_eq!(read(1).unwrap_err(), BufferError::Full);

@@ -26,8 +26,8 @@ section! {
         ///
         /// Without it, `listeners.grpc.permissions` on the nodes must include `agent`.
         pub(crate) token: String,
-        /// Loopback address and port on which the agent serves the rate-limit service, `ext_authz`
-        /// and the decision API over gRPC. Default: `127.0.0.1:8081`.
+        /// Loopback address and port on which the agent serves the rate-limit service, `ext_authz`,
+        /// `ext_proc` and the decision API over gRPC. Default: `127.0.0.1:8081`.
         pub(crate) address: String = "127.0.0.1:8081".to_owned(),
         /// Path of a Unix socket (mode 0660) that replaces `address`, relative to this file.
         /// Default: none. Range: at most {SOCKET_PATH_BYTES_MAX} bytes.

@@ -147,7 +147,7 @@ pub(crate) struct RawLimit {
     pub(crate) exempt: Vec<String>,
     /// Longest time for which a token bucket queues a request instead of denying it. Default: none.
     ///
-    /// The edge, ext_authz and callers of the decision API that set `max_wait` queue. It needs
+    /// The edge, Envoy and callers of the decision API that set `max_wait` queue. It needs
     /// `mode: exact`, and in a cluster feature level 9. See `docs/limits.md#queue-requests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<Millis<1, MINUTE>>,

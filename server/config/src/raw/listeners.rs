@@ -15,7 +15,7 @@ pub(crate) const OFF: &str = "off";
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawListeners {
-    /// The gRPC listener: rate-limit service, `ext_authz`, decision API and health checks.
+    /// The gRPC listener: rate-limit service, `ext_authz`, `ext_proc`, decision API and health checks.
     ///
     /// By default, any caller that reaches this listener can spend any client's quota. Restrict it
     /// with `anonymous: false`, `allow_from`, `socket` or a loopback address.

@@ -101,8 +101,8 @@ fn health_watch_has_no_timeout() {
 #[test]
 fn first_calls_need_no_budget() {
     let calls = CallExecutor::new(MemoryBudget::new(0), SHORT);
-    let waiting: Vec<_> = (0..FREE_CALLS).map(|_| calls.wait().unwrap()).collect();
-    assert_eq!((calls.check_capacity(), calls.wait().is_err()), (Err(BudgetError), true));
+    let waiting: Vec<_> = (0..FREE_CALLS).map(|_| calls.wait(CALL_BYTES).unwrap()).collect();
+    assert_eq!((calls.check_capacity(), calls.wait(CALL_BYTES).is_err()), (Err(BudgetError), true));
     drop(waiting);
     assert_eq!(calls.check_capacity(), Ok(()));
 }

@@ -47,7 +47,7 @@ impl RemoteHolds {
         let value = |key| entries().find(|it| it.key == key).map(|it| it.value);
         if let Some(pending) = value(PENDING_KEY).and_then(PendingCosts::parse) {
             let id = pending.id;
-            let costs = pending.choose(value("sent") != Some("-"), value("flags").unwrap_or(""));
+            let costs = pending.choose(|key| value(key).unwrap_or_default());
             return self.settle_pending(id, &costs).await;
         }
         let Some(entry) = entries().find(|it| [START_KEY, HOLD_KEY].contains(&it.key)) else {

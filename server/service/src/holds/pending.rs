@@ -50,13 +50,16 @@ impl PendingCosts {
         })
     }
 
-    /// The costs by Envoy's response `flags`.
-    pub(super) fn choose(self, is_sent: bool, flags: &str) -> Vec<SettledCost> {
+    /// The costs by the values of Envoy's report.
+    pub(super) fn choose<'a>(self, value: impl Fn(&'static str) -> &'a str) -> Vec<SettledCost> {
+        let flags = value("flags");
         let is_deadline = self.has_deadline && flags.split(',').any(|flag| flag == "UT");
-        if !is_sent {
+        // Envoy sets no flag when it drops a response that exceeds its buffer.
+        let is_dropped = value("details") == "response_payload_too_large";
+        if value("sent") == "-" {
             let free = |cost| SettledCost { hits: 0, basis: CostBasis::NotSent, ..cost };
             self.left.into_iter().map(free).collect()
-        } else if tollgate_usage::has_failure_flag(flags) && !is_deadline {
+        } else if is_dropped || tollgate_usage::has_failure_flag(flags) && !is_deadline {
             self.failed
         } else {
             self.left

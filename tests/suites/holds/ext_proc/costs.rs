@@ -103,6 +103,25 @@ async fn every_mode_charges_alike() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn response_above_the_buffer_is_free() -> anyhow::Result<()> {
+    if lacks_envoy("costs::response_above_the_buffer_is_free")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = Tollgate::builder().sections(&sections(model.address, model.address));
+    let node = node.start().await?;
+    let recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    let mut recipe = recipe.with_modes("BUFFERED", "BUFFERED");
+    recipe.0["static_resources"]["listeners"][0]["per_connection_buffer_limit_bytes"] =
+        1_024.into();
+    let envoy = recipe.start().await?;
+    let before = remaining(node.http_addr(), "tokens").await?;
+    let prompt = r#"{"prompt":"a few words for the model"}"#;
+    ensure!(http::post(envoy.address(), "/chat", &[("x-do", "long")], prompt).await?.status == 500);
+    wait_remaining(node.http_addr(), "tokens", before, TIMEOUT).await
+}
+
+#[tokio::test]
 async fn only_charged_bodies_reach_the_node() -> anyhow::Result<()> {
     if lacks_envoy("costs::only_charged_bodies_reach_the_node")? {
         return Ok(());

@@ -15,7 +15,7 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
 use super::super::model::{DONE, Model, TOKENS};
-use super::super::{TIMEOUT, open, read_until, remaining, send, wait_remaining};
+use super::super::{TIMEOUT, open, read_until, remaining, send, status, wait_remaining};
 use super::{DUPLEX, Recipe, lacks_envoy};
 use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
@@ -49,11 +49,13 @@ async fn call_forever(proxy: watch::Receiver<SocketAddr>, number: usize) {
 
 async fn wait_progress(model: &Model) -> anyhow::Result<()> {
     let before = model.seen.lock().requests;
-    wait::until("further requests", 3 * TIMEOUT, async || {
-        match model.seen.lock().requests - before {
-            20.. => Probe::Ready(()),
-            count => Probe::NotYet(count.to_string()),
-        }
+    wait_requests(model, before + 20).await
+}
+
+async fn wait_requests(model: &Model, total: usize) -> anyhow::Result<()> {
+    wait::until("further requests", 3 * TIMEOUT, async || match model.seen.lock().requests {
+        count if count >= total => Probe::Ready(()),
+        count => Probe::NotYet(count.to_string()),
     })
     .await
 }
@@ -124,6 +126,27 @@ async fn restart_under_stream(mode: &str, finishes: bool) -> anyhow::Result<(Str
     node.start_again().await?;
     ensure!(remaining(node.http_addr(), "slots").await? == 8);
     Ok((response, before - remaining(node.http_addr(), "tokens").await?))
+}
+
+#[tokio::test]
+async fn request_that_is_cut_before_its_response_is_free() -> anyhow::Result<()> {
+    if lacks_envoy("faults::request_that_is_cut_before_its_response_is_free")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let sections = SECTIONS.replace("usage: openai_chat", "cost: 'response.status < 400 ? 9 : 0'");
+    let node = Tollgate::builder().node("data_dir: data, drain_timeout: 0s").sections(&sections);
+    let mut node = node.start().await?;
+    let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
+    let before = remaining(node.http_addr(), "tokens").await?;
+    let mut stream = send(envoy.address(), "/chat", "hang").await?;
+    wait_requests(&model, 1).await?;
+    node.process().signal(Signal::Terminate)?;
+    ensure!(status(&mut stream).await? == 503);
+    node.wait_clean_exit().await?;
+    node.start_again().await?;
+    ensure!(remaining(node.http_addr(), "tokens").await? == before);
+    Ok(())
 }
 
 #[tokio::test]

@@ -64,6 +64,31 @@ async fn missing_setting_denies_with_its_name() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn early_replies_of_envoy_pass() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::early_replies_of_envoy_pass")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    let kind = "type.googleapis.com/envoy.extensions.filters.http.buffer.v3.Buffer";
+    for mut recipe in [recipe.clone(), recipe.with_modes(DUPLEX, DUPLEX)] {
+        recipe.manager()["http_filters"][0]["typed_config"] =
+            json!({"@type": kind, "max_request_bytes": 1});
+        let envoy = recipe.start().await?;
+        let response = http::post(envoy.address(), "/private", &[], STREAM).await?;
+        ensure!(response.status == 413 && response.text().contains("Large"), "{response:?}");
+        ensure!(envoy.get("/a%00b", &[]).await?.status == 400);
+    }
+    ensure!(node.log().iter().all(|line| line["event"] != "ext_proc_settings"));
+    // Only the response shows this mistake.
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    recipe.filter()["processing_mode"] = json!({"request_header_mode": "SKIP"});
+    ensure!(recipe.start().await?.get("/private", &[]).await?.status == 503);
+    Ok(())
+}
+
+#[tokio::test]
 async fn dead_node_forwards_nothing() -> anyhow::Result<()> {
     if lacks_envoy("refusals::dead_node_forwards_nothing")? {
         return Ok(());

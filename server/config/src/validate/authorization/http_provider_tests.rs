@@ -45,3 +45,13 @@ fn one_credential_goes_to_one_service() {
 requirements: {either: {any: [a, b]}}";
     assert_eq!(reported(text), ["requirements.either"]);
 }
+
+#[test]
+fn own_user_claim_leaves_no_default_client() {
+    for (claims, count) in [("{}", 2), ("{user: id}", 0), ("{user: id, client: org}", 1)] {
+        let text = format!("providers: {{p: {{http: {{url: 'http://a/', claims: {claims}}}}}}}");
+        let config = parse_in(&text, Path::new("")).unwrap();
+        let mapping = &config.authorization.providers[0].claims().unwrap().mapping;
+        assert_eq!(mapping.client.len(), count, "{claims}");
+    }
+}

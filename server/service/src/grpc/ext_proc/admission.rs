@@ -64,8 +64,12 @@ impl Admission<'_> {
         channel: &mut Channel,
         charges: &mut Option<Box<Charges>>,
     ) -> Result<Relay, Stop> {
-        let Message::Headers(Direction::Request, head) = channel.next().await? else {
-            return Err(processor.misconfigured(NO_HEADERS));
+        let head = match channel.next().await? {
+            Message::Headers(Direction::Request, head) => head,
+            Message::Headers(Direction::Response, head) if is_early_reply(&head) => {
+                return Relay::pass_early_reply(&head, channel).await;
+            }
+            _ => return Err(processor.misconfigured(NO_HEADERS)),
         };
         let modes = head.modes.ok_or_else(|| processor.misconfigured(NO_MODES))?;
         if [modes.request, modes.response].contains(&BodySendMode::Grpc) {
@@ -242,6 +246,15 @@ impl Admission<'_> {
         }
         head::add_difference(&before, &headers, &mut allowed.request_edits);
         Ok(())
+    }
+}
+
+/// Whether Envoy has answered a request before the filter saw it, as with a CORS preflight. Any
+/// other response shows that the filter lets requests pass undecided.
+fn is_early_reply(head: &Head) -> bool {
+    match head.attribute("response.code_details") {
+        Some(details) => !matches!(details, "via_upstream" | "direct_response"),
+        None => head.text("x-envoy-upstream-service-time").is_none(),
     }
 }
 

@@ -148,7 +148,12 @@ impl Channel {
                 let is_over = self.is_half_closed && self.is_forwarded;
                 return self.end(if is_over { Code::Ok } else { Code::Unavailable });
             }
-            Stop::Drained => error_reply(&EdgeError::shutting_down()),
+            Stop::Drained => {
+                if let Some(charges) = &charges {
+                    charges.cut_by_node();
+                }
+                error_reply(&EdgeError::shutting_down())
+            }
             Stop::Respond(response) => *response,
         };
         if !self.is_forwarded {

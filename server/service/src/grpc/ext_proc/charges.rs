@@ -174,6 +174,13 @@ impl Charges {
         settled.into_iter().chain(self.pending_entry()).collect()
     }
 
+    /// A client that gets this node's 503 pays as for an upstream that has failed.
+    pub(super) fn cut_by_node(&self) {
+        if !self.has_head {
+            self.meter.fail(true, Some(StatusCode::SERVICE_UNAVAILABLE));
+        }
+    }
+
     /// Ends a request whose stream Envoy has closed.
     pub(super) fn settle_unless_reported(&mut self) {
         let Some(forwarded_at) = self.forwarded_at else { return };

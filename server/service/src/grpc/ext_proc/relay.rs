@@ -46,6 +46,21 @@ struct Exchange<'a> {
 }
 
 impl Relay {
+    /// Lets Envoy's own response pass, which it has made without asking for a decision.
+    pub(super) async fn pass_early_reply(head: &Head, channel: &mut Channel) -> Result<Self, Stop> {
+        let modes = head.modes.ok_or(Stop::Done)?;
+        channel.send(&Reply::headers(Response, HeaderEdits::default())).await?;
+        channel.is_forwarded = true;
+        Ok(Self {
+            modes,
+            is_uploading: false,
+            response_edits: HeaderEdits::default(),
+            identity: None,
+            address: None,
+            closes_on_expiry: false,
+        })
+    }
+
     /// The mode for a response whose body is needed, or not.
     pub(super) fn response_mode(&self, is_needed: bool) -> BodySendMode {
         let is_kept = is_needed || self.modes.response == FullDuplexStreamed;
