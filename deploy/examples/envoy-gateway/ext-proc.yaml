@@ -25,7 +25,7 @@ spec:
         # Each running request has a stream.
         circuitBreaker: {maxParallelRequests: 20000, maxPendingRequests: 20000}
         # Ends the requests of a silent node before their slots expire.
-        http2: {connectionKeepalive: {interval: 5s, timeout: 10s}}
+        http2: {connectionKeepalive: {interval: 8s, timeout: 7s}}
 ---
 # Allows the policy to name a Service in Tollgate's namespace.
 apiVersion: gateway.networking.k8s.io/v1beta1

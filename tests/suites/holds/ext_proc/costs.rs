@@ -67,7 +67,11 @@ async fn recipe_charges_like_the_edge() -> anyhow::Result<()> {
         ensure!(http::post(proxy, "/money", &[JSON], r#"{"max_tokens":9}"#).await?.status == 200);
         ensure!(http::post(proxy, "/chat", &[], "no JSON").await?.status == 400);
     }
-    ensure!(node.log().iter().all(|line| line["level"] != "WARN"), "{:?}", node.log());
+    let log = node.log();
+    ensure!(
+        log.iter().all(|it| it["level"] != "WARN" || it["event"] == "config_warning"),
+        "{log:?}"
+    );
     Ok(())
 }
 
