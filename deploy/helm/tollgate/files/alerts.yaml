@@ -8,7 +8,7 @@ groups:
         expr: |
           sum by (namespace, job) (
             rate(tollgate_answer_seconds_count{api!="edge"}[5m])
-            or rate(tollgate_authorizations_total{api=~"edge|forward_auth"}[5m])
+            or rate(tollgate_authorizations_total{api=~"edge|ext_proc|forward_auth"}[5m])
           )
       # A request that misses the SLO in two ways, such as slow and failed, is counted twice.
       - record: tollgate:bad_requests:rate5m
