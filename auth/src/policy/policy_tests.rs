@@ -121,7 +121,9 @@ fn every_variable_is_accessible() {
         assert_eq!(evaluate(source), PolicyResult::Allow, "{source}");
     }
     for (root, fields) in ROOTS.into_iter().filter(|(root, _)| !RESPONSE_ROOTS.contains(root)) {
-        for field in fields.iter().filter(|field| !["tier", "email"].contains(field)) {
+        // The last two can only be indexed: see `named_tests.rs`.
+        let absent = ["tier", "email", "cookies", "body"];
+        for field in fields.iter().filter(|field| !absent.contains(field)) {
             assert_eq!(
                 evaluate(&format!("has({root}.{field})")),
                 PolicyResult::Allow,

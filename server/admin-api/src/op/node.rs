@@ -13,8 +13,16 @@ const NO_CLUSTER: ErrorDoc = (404, "`no_cluster`: the node is not in a cluster."
 const UNSAFE: ErrorDoc = (409, "`conflict`: the change is invalid or unsafe in the current state.");
 const NO_STREAM: ErrorDoc = (503, "`too_many_streams`: the node already serves 32 streams.");
 const CURSOR: Kind = Kind::Pattern("^([0-9a-f]{1,16}-[0-9a-f]{1,16}(\\.|$)){0,32}$");
-const APIS: Kind =
-    Kind::AnyOf(&["rls", "json", "native", "ext_authz", "forward_auth", "edge", "authorize"]);
+const APIS: Kind = Kind::AnyOf(&[
+    "rls",
+    "json",
+    "native",
+    "ext_authz",
+    "ext_proc",
+    "forward_auth",
+    "edge",
+    "authorize",
+]);
 
 /// A filter's text. A label has no more bytes.
 const FILTER: Param = Param::new(Kind::Short(256));

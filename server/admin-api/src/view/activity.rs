@@ -119,8 +119,8 @@ pub struct EdgeRow {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct TrafficRow {
-    /// `rls`, `json`, `native` (the decision API), `ext_authz`, `forward_auth`, `edge` or
-    /// `authorize`.
+    /// `rls`, `json`, `native` (the decision API), `ext_authz`, `ext_proc`, `forward_auth`, `edge`
+    /// or `authorize`.
     pub api: String,
     /// Allowed requests per second, newest last.
     pub allowed: Vec<u64>,

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::authorization::ProviderSettings;
 use crate::validate::testing::parse_in;
 
 /// The paths of the errors, or else of the warnings.
@@ -51,7 +52,9 @@ fn own_user_claim_leaves_no_default_client() {
     for (claims, count) in [("{}", 2), ("{user: id}", 0), ("{user: id, client: org}", 1)] {
         let text = format!("providers: {{p: {{http: {{url: 'http://a/', claims: {claims}}}}}}}");
         let config = parse_in(&text, Path::new("")).unwrap();
-        let mapping = &config.authorization.providers[0].claims().unwrap().mapping;
-        assert_eq!(mapping.client.len(), count, "{claims}");
+        let ProviderSettings::Http { calls, .. } = &config.authorization.providers[0].kind else {
+            panic!("{claims}");
+        };
+        assert_eq!(calls.settings.claims.mapping.client.len(), count, "{claims}");
     }
 }
