@@ -43,6 +43,7 @@ routes:
   - {{id: a, match: {{path: /rate/*}}, upstream: origin, limits: [rate]}}
   - {{id: b, match: {{path: /slots/*}}, upstream: origin, limits: [slots]}}
   - {{id: c, match: {{path: /usage/*}}, upstream: origin, limits: [{{name: rate, usage: openai_chat, reserve: 4096}}]}}
+  - {{id: probe, upstream: origin}}
 ",
         upstream.address()
     );

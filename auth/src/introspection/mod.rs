@@ -1,5 +1,5 @@
 //! Asks an issuer about opaque tokens (RFC 7662), or the service of an `http` provider about
-//! requests. For a service, the "token" is the text of a [`Question`].
+//! requests. For a service, the "token" is the text of a `Question`.
 //!
 //! ```text
 //! cache      a recent result for this token

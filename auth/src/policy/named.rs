@@ -17,7 +17,7 @@ use crate::{AuthRequest, Denial, cookies, reasons};
 /// A member of the body, as one expression uses it.
 #[derive(Debug)]
 pub(super) struct Member {
-    /// Its key in the request's context.
+    /// The key of the member's entry in the request's context.
     key: Box<str>,
     /// Whether its value is read, and not only its presence.
     is_read: bool,

@@ -26,7 +26,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The metadata of a request that has only fixed costs to refund.
 const ONLY_BILL: &str = "bill";
 
-/// What an admitted request has to settle.
+/// The holds, receipt and meter of an admitted request.
 pub(super) struct Charges {
     decider: Arc<Decider>,
     /// The configuration with the prices of the admission.
