@@ -88,7 +88,7 @@ impl DecisionRequest<'_> {
 /// The edge's input for a request's limits, and the decider's output.
 #[derive(Default)]
 pub struct AdmissionState {
-    /// What the route's rules need of the body.
+    /// The reader for the route's rules on the body.
     pub body: BodyReading,
     /// Whether the edge can hold the request back.
     pub may_wait: bool,

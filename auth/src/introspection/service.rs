@@ -30,7 +30,7 @@ pub struct ServiceSettings {
     pub protocol: Protocol,
     /// The credential's possible locations in a request. Without any, the service is always asked.
     pub sources: Vec<CredentialSource>,
-    /// What the service gets beside the credential.
+    /// The parts of a request that the service gets beside the credential.
     pub sent: Vec<SentPart>,
     /// Connections to keep open.
     pub pooled_max: usize,

@@ -159,7 +159,7 @@ pub enum ProviderSettings {
     },
     /// By asking the operator's own service.
     Http {
-        /// What the service is sent.
+        /// The URL, protocol and contents of each call.
         service: introspection::ServiceSettings,
         /// Whether upstreams get the credential, too.
         is_forwarded: bool,
