@@ -21,6 +21,7 @@ use self::in_process::AuthzFixture;
 use crate::floor;
 use crate::load::method::{CHECK, code_of};
 use crate::load::node::{DECIDE, NodeSpec};
+use crate::load::pair::{self, Pair};
 use crate::load::report::Report;
 use crate::load::runner::is_selected;
 use crate::load::workload::{Settings, Side, Workload};
@@ -33,6 +34,8 @@ use crate::load::workload::{Settings, Side, Workload};
 pub(crate) struct Arguments {
     #[command(flatten)]
     settings: Settings,
+    #[command(flatten)]
+    pair: pair::Options,
     /// Only this case; may be repeated.
     #[arg(long = "case", value_name = "NAME", value_parser = PossibleValuesParser::new(names()))]
     cases: Vec<String>,
@@ -42,7 +45,10 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
-    let Arguments { settings, cases, keys } = arguments;
+    if arguments.pair.against.is_some() {
+        return measure_pair(arguments, report).await;
+    }
+    let Arguments { settings, cases, keys, .. } = arguments;
     report.note(settings.describe());
     report.note("goal over gRPC: at most 1.3 times the floor's CPU");
     let issuer = Issuer::rsa("bench")?;
@@ -65,6 +71,22 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
     }
     if is_selected(cases, api_keys::NAME) {
         api_keys::measure(*keys, report)?;
+    }
+    Ok(())
+}
+
+/// Runs the same cases against two Tollgate binaries.
+async fn measure_pair(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    let Arguments { settings, pair: options, cases, .. } = arguments;
+    let chosen: Vec<_> = CASES.iter().filter(|case| is_selected(cases, case.name)).collect();
+    let paired = CASES.map(|case| case.name);
+    ensure!(!chosen.is_empty(), "only these cases can be paired: {paired:?}");
+    let issuer = Issuer::rsa("bench")?;
+    let node = NodeSpec::new(settings.workers, DECIDE, &sections(&issuer)?);
+    let pair = Pair::new(&settings.binary.path, node, options, report)?;
+    for case in chosen {
+        let workload = Workload::new(CHECK, [case.request(&issuer, "")?], case.expected);
+        pair.measure_calls(case.name, &workload, settings, report).await?;
     }
     Ok(())
 }

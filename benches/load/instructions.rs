@@ -1,4 +1,4 @@
-//! Instructions per request, which machine noise does not affect.
+//! Instructions per request, which vary far less than times.
 //!
 //! callgrind counts all threads. The count is reset after warm-up and read after a known number of
 //! requests, so startup is excluded.

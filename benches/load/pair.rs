@@ -9,10 +9,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 
+use super::callers::RunLength;
+use super::drive::Shape;
 use super::measurement::Sample;
 use super::node::NodeSpec;
 use super::process::ServerProcess;
 use super::report::Report;
+use super::workload::{Settings, Workload};
 use super::{instructions, runner};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -42,6 +45,34 @@ pub(crate) trait Load {
 
     /// Sends requests one at a time, because queue depth changes the cost per request.
     async fn send_sequential(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()>;
+}
+
+/// A gRPC workload in one shape.
+struct Calls<'a> {
+    case: &'a str,
+    workload: &'a Workload,
+    shape: Shape,
+    length: RunLength,
+}
+
+impl Load for Calls<'_> {
+    fn name(&self) -> String {
+        format!("{} {}", self.case, self.shape)
+    }
+
+    async fn warm_up(&self, server: &ServerProcess) -> anyhow::Result<()> {
+        let pool = self.workload.connect(server, Shape::PROXY).await?;
+        self.workload.send(&pool, self.workload.bodies.count()).await
+    }
+
+    async fn read(&self, server: &ServerProcess, round: u32) -> anyhow::Result<Sample> {
+        self.workload.measure(server, self.shape, self.length, round).await
+    }
+
+    async fn send_sequential(&self, server: &ServerProcess, requests: u64) -> anyhow::Result<()> {
+        let pool = self.workload.connect(server, self.shape).await?;
+        self.workload.send(&pool, requests).await
+    }
 }
 
 pub(crate) const TITLE: &str = "differences within a round, with their 95 % confidence intervals";
@@ -80,6 +111,22 @@ impl<'a> Pair<'a> {
             report.note(format!("{side}: {}", binary.display()));
         }
         Ok(Self { this, against, node, options })
+    }
+
+    /// Measures a gRPC workload in the chosen shapes.
+    pub(crate) async fn measure_calls(
+        &self,
+        case: &str,
+        workload: &Workload,
+        settings: &Settings,
+        report: &mut Report,
+    ) -> anyhow::Result<()> {
+        let is_serial = self.options.instructions;
+        for shape in if is_serial { vec![Shape::SERIAL] } else { settings.shapes().collect() } {
+            let load = Calls { case, workload, shape, length: settings.length() };
+            self.measure(&load, settings.rounds, report).await?;
+        }
+        Ok(())
     }
 
     /// Puts both under the load, and measures time or instructions.

@@ -7,14 +7,14 @@ mod cases;
 mod dashboards;
 mod in_process;
 mod memory;
-mod paired;
 
+use anyhow::ensure;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
 use self::cases::{Case, NAMES};
 use crate::floor;
-use crate::load::pair;
+use crate::load::pair::{self, Pair};
 use crate::load::report::Report;
 use crate::load::runner::is_selected;
 use crate::load::workload::{Settings, Side};
@@ -40,7 +40,7 @@ pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyho
         return dashboards::measure(arguments, count, report).await;
     }
     if arguments.pair.against.is_some() {
-        return paired::measure(arguments, report).await;
+        return measure_pair(arguments, report).await;
     }
     let Arguments { settings, cases, .. } = arguments;
     report.note(settings.describe());
@@ -81,6 +81,18 @@ impl Arguments {
     fn grpc_cases(&self) -> impl Iterator<Item = Case> {
         NAMES.into_iter().filter(|name| is_selected(&self.cases, name)).filter_map(Case::named)
     }
+}
+
+/// Runs the same cases against two Tollgate binaries.
+async fn measure_pair(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
+    let Arguments { settings, pair: options, .. } = arguments;
+    let cases: Vec<_> = arguments.grpc_cases().collect();
+    ensure!(!cases.is_empty(), "only cases that are asked over the wire can be paired: {NAMES:?}");
+    let pair = Pair::new(&settings.binary.path, cases::node(settings.workers), options, report)?;
+    for case in &cases {
+        pair.measure_calls(case.name, &case.workload, settings, report).await?;
+    }
+    Ok(())
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
