@@ -1,7 +1,7 @@
 //! Compares names of parameters, cookies and JSON members as any common server reads them.
 //!
 //! A rule for `user_id` must also cover `User_ID` (ASP.NET), `user_id[]` and `[user_id]` (Express,
-//! Rails) and `user.id` (PHP).
+//! Rails) and `user.id` (PHP). Spring and ASP.NET bind `user.id` and `user[id]` alike.
 
 /// Whether some server reads the decoded name `sent` as `name`, or as a part of it.
 pub fn is_read_as(sent: &str, name: &str) -> bool {
@@ -9,7 +9,15 @@ pub fn is_read_as(sent: &str, name: &str) -> bool {
     let mut sent_keys = keys(sent);
     let is_nested = keys(name).next().is_some()
         && keys(name).all(|key| sent_keys.next().is_some_and(|it| fold(it).eq(fold(key))));
-    is_nested || fold(sent).eq(fold(name))
+    is_nested || fold(sent).eq(fold(name)) || is_same_path(sent, name)
+}
+
+/// Unlike brackets, a dot starts no part of a name: `koa.sess.sig` is a cookie beside `koa.sess`.
+fn is_same_path(sent: &str, name: &str) -> bool {
+    let path = |text| fold(text).filter(|letter| *letter != ']');
+    sent.ends_with(']') != name.ends_with(']')
+        && (sent.contains('.') || name.contains('.'))
+        && path(sent).eq(path(name))
 }
 
 /// The keys of `filter[owner][]`.
@@ -45,6 +53,8 @@ mod tests {
             assert!(!is_read_as(sent, "user_id"), "{sent}");
         }
         assert!(is_read_as("[filter][owner][]", "filter[owner]"));
+        assert!(is_read_as("user.id", "user[id]") && is_read_as("User[id]", "user.id"));
+        assert!(!is_read_as("koa.sess.sig", "koa.sess"));
         assert!(!is_read_as("filter[state]", "filter[owner]") && !is_read_as("a", ""));
     }
 }
