@@ -223,6 +223,12 @@ impl Provider {
 }
 
 impl Authorizer {
+    /// The name of a provider whose credentials only its own service can revoke.
+    pub fn session_provider(&self) -> Option<&str> {
+        let has_sessions = |it: &&Provider| it.http().is_some() && it.judge().is_none();
+        self.providers.iter().find(has_sessions).map(|it| &*it.name)
+    }
+
     /// Runs a route's providers concurrently, so that waits do not add up; then those that judge
     /// the caller. `indexes` has the index of each in `requirement`.
     pub(super) async fn run_several<'a>(

@@ -79,6 +79,7 @@ impl Handle<op::Revoke> for RevocationHandler<'_> {
         let until = (request.expires_seconds > 0).then(|| latest.plus(expires));
         let warnings = [
             warnings::issuer(&self.decider.active(), "revocations", &request.issuer),
+            warnings::sessions(&self.decider.active()),
             request.issued_before.and_then(|seconds| warnings::issued_before(seconds, latest)),
             warnings::lifetime(request.expires_seconds),
             warnings::clocks(

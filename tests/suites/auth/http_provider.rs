@@ -90,6 +90,9 @@ async fn session_recipe_limits_each_user() -> anyhow::Result<()> {
     let [call] = &*it.service.take_calls() else { anyhow::bail!("not one call") };
     ensure!(call.starts_with("GET /whoami ") && call.contains("cookie: sid=ann\r"), "{call}");
     ensure!(!call.contains("theme") && !call.contains("x-forwarded"), "{call}");
+    let revoke = ["revocations", "create", "--issuer", "none", "--user", "eve"];
+    let warnings = it.node.run_json(&revoke)?["warnings"].to_string();
+    ensure!(warnings.contains("no effect on the credentials of provider `sessions`"), "{warnings}");
     it.node.run_json(&["blocks", "create", "--user", "eve", "--reason", "test"])?;
     assert_eq!(it.get("/", "changing").await?.status, 403);
     Ok(())

@@ -203,6 +203,15 @@ pub(crate) fn issuer(active: &ActiveConfig, records: &str, issuer: &str) -> Opti
     ))
 }
 
+/// Warns that a revocation leaves sessions open. They have no issuer, and no time of issue.
+pub(crate) fn sessions(active: &ActiveConfig) -> Option<String> {
+    let name = active.authorization.authorizer.session_provider()?;
+    Some(format!(
+        "revocations have no effect on the credentials of provider `{name}`; end the session at \
+         its service, or run `tollgate blocks create --user NAME`"
+    ))
+}
+
 /// Warns of an `expires_seconds` that looks like milliseconds or a Unix time.
 pub(crate) fn lifetime(seconds: u64) -> Option<String> {
     (seconds > LIFETIME_YEARS_MAX * YEAR_SECONDS).then(|| {
