@@ -204,7 +204,7 @@ declare_errors! {
         /// The node may have missed revocations: it was removed, or exceeds
         /// `authorization.max_staleness` with `strict_revocation`. Check `tollgate cluster status`.
         STALE_REVOCATIONS = 503 "stale_revocations",
-        /// Envoy's ext_proc filter lacks a setting, which the message names.
+        /// Envoy's ext_proc filter is misconfigured. The message says what to change.
         EXT_PROC_SETTINGS = 503 "ext_proc_settings",
         /// No node accepted the standalone edge's call. Check `decision_service`.
         UNDECIDED = 503 "undecided",

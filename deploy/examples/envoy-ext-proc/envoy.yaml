@@ -24,8 +24,8 @@ static_resources:
               routes:
               - {match: {prefix: /}, route: {cluster: api, timeout: 600s}}
           http_filters:
-          # These two filters report why a request ended before any output, which ext_proc does not
-          # show. They make no call for other requests.
+          # These two filters report why a request ended before its decision or output, which ext_proc
+          # does not show. They make no call for other requests.
           - name: envoy.filters.http.set_filter_state
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.set_filter_state.v3.Config
@@ -45,7 +45,9 @@ static_resources:
               rate_limits:
               - apply_on_stream_done: true
                 actions:
-                - generic_key: {descriptor_key: pending, descriptor_value: "%DYNAMIC_METADATA(tollgate:pending)%"}
+                - generic_key: # an empty value makes no call
+                    descriptor_key: pending
+                    descriptor_value: "%CEL('tollgate' in metadata.filter_metadata ? metadata.filter_metadata['tollgate'].pending : 'bill')%"
                 - generic_key: {descriptor_key: bill, descriptor_value: "%FILTER_STATE(tollgate.bill:PLAIN)%"}
                 - generic_key: {descriptor_key: sent, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_TX_BEG)%", default_value: "-"}
                 - generic_key: {descriptor_key: flags, descriptor_value: "%RESPONSE_FLAGS%", default_value: "-"}
@@ -67,7 +69,9 @@ static_resources:
               message_timeout: 130s # an upload and a queue take up to a minute each
               request_attributes: [source.address]
               response_attributes: [response.code_details, upstream.local_address]
-              metadata_options: {receiving_namespaces: {untyped: [tollgate]}}
+              metadata_options:
+                receiving_namespaces: {untyped: [tollgate]}
+                forwarding_namespaces: {untyped: [envoy.filters.http.ext_authz]} # shows a second decision
           - name: envoy.filters.http.router
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router

@@ -19,11 +19,15 @@ spec:
         # A buffered body may have only 32 KiB, unless a ClientTrafficPolicy allows more.
         request: {body: FullDuplexStreamed, attributes: [source.address]}
         response: {body: Streamed, attributes: [response.code_details, upstream.local_address]}
+      metadata:
+        writableNamespaces: [tollgate]
+        # Lets Tollgate refuse a request that a SecurityPolicy has also sent to it.
+        accessibleNamespaces: [envoy.filters.http.ext_authz]
       messageTimeout: 130s
       statusOnError: 503
       backendSettings:
-        # Each running request has a stream.
-        circuitBreaker: {maxParallelRequests: 20000, maxPendingRequests: 20000}
+        # Each running request has a stream. In an outage, reports are retried.
+        circuitBreaker: {maxParallelRequests: 30000, maxPendingRequests: 30000, maxParallelRetries: 10000}
         # Ends the requests of a silent node before their slots expire.
         http2: {connectionKeepalive: {interval: 8s, timeout: 7s}}
 ---

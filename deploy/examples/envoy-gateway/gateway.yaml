@@ -14,6 +14,15 @@ metadata: {name: example, namespace: tollgate-example}
 spec:
   # Keeps the settings from Envoy Gateway's Helm values, such as the image.
   mergeType: StrategicMerge
+  # Expands the %…% in the descriptor of ext-proc-report.yaml.
+  bootstrap:
+    type: JSONPatch
+    jsonPatches:
+      - op: add
+        path: /layered_runtime/layers/-
+        value:
+          name: tollgate
+          static_layer: {envoy.reloadable_features.enable_formatter_for_ratelimit_action_descriptor_value: true}
   provider:
     type: Kubernetes
     kubernetes:

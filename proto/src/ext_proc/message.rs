@@ -15,6 +15,9 @@ pub const HEAD_BYTES_MAX: usize = 256 << 10;
 /// The fields `request_body` and `response_body`.
 const BODY_FIELDS: [u32; 2] = [4, 5];
 
+/// The namespace of the metadata of Envoy's ext_authz filter.
+const EXT_AUTHZ: &str = "envoy.filters.http.ext_authz";
+
 /// A part of an HTTP request or of its response.
 #[derive(Debug)]
 pub enum Message {
@@ -33,6 +36,8 @@ pub struct Head {
     pub lines: Vec<(String, Vec<u8>)>,
     /// The attributes that are strings.
     pub attributes: Vec<(String, String)>,
+    /// The `decision_id` in the metadata of Envoy's ext_authz filter, if Envoy forwards that.
+    pub ext_authz_decision: Option<String>,
     /// Whether nothing follows in this direction.
     pub is_end: bool,
     /// Present in a stream's first message, unless Envoy only lets the processor observe.
@@ -108,9 +113,9 @@ impl From<HttpBody> for Chunk {
 /// `None` for a mode that a later Envoy has added.
 fn head(headers: HttpHeaders, message: ProcessingRequest) -> Option<Head> {
     let fields = message.attributes.into_values().flat_map(|filter| filter.fields);
-    let attributes = fields.filter_map(|(name, value)| match value.kind? {
-        ValueKind::StringValue(text) => Some((name, text)),
-        _ => None,
+    let attributes = fields.filter_map(|(name, value)| Some((name, into_text(value.kind?)?)));
+    let ext_authz_decision = message.metadata_context.and_then(|mut all| {
+        into_text(all.filter_metadata.remove(EXT_AUTHZ)?.fields.remove("decision_id")?.kind?)
     });
     let modes = match message.protocol_config.filter(|_| !message.observability_mode) {
         Some(config) => Some(Modes {
@@ -120,7 +125,12 @@ fn head(headers: HttpHeaders, message: ProcessingRequest) -> Option<Head> {
         None => None,
     };
     let is_end = headers.end_of_stream;
-    Some(Head { attributes: attributes.collect(), is_end, modes, ..headers.headers.into() })
+    let attributes = attributes.collect();
+    Some(Head { attributes, ext_authz_decision, is_end, modes, ..headers.headers.into() })
+}
+
+fn into_text(value: ValueKind) -> Option<String> {
+    if let ValueKind::StringValue(text) = value { Some(text) } else { None }
 }
 
 fn body_bytes(encoded: &[u8]) -> Option<usize> {

@@ -66,12 +66,16 @@ tollgate_runtime::declare_events! {
         /// The counter store became unavailable. Limits follow their `on_unavailable`. Action:
         /// Check `tollgate cluster status`, or `tollgate status` on an agent.
         pub(crate) LEDGER_OUT_OF_REACH = WARN "ledger_out_of_reach" [reason],
-        /// Envoy's ext_proc filter lacks a setting, so a request was denied or may be charged for
-        /// Envoy's own error. Action: Add the setting that `error` names.
+        /// Envoy's ext_proc filter is misconfigured, so a request was denied or may be charged for
+        /// Envoy's own error. Action: Change the setting that `error` names.
         pub(crate) EXT_PROC_SETTINGS = WARN "ext_proc_settings" [error, number],
         /// Envoy's call at the end of a request has an unknown key, so the request was charged its
         /// estimate. Action: Compare Envoy's configuration with the recipe of this version.
         pub(crate) SETTLEMENT_INVALID = WARN "settlement_invalid" [error, number],
+        /// Envoy did not report why a request ended before its output, so it was charged as if its
+        /// client had left. Action: Unless Envoy has stopped, compare its configuration with the
+        /// recipe in `docs/ext-proc.md`.
+        pub(crate) SETTLEMENT_UNREPORTED = WARN "settlement_unreported" [number],
         /// Events were given up before every webhook had them. Action: Repair the receiver, and read
         /// the missed totals with `tollgate usage --period`.
         pub(crate) WEBHOOK_EVENTS_DROPPED = ERROR "webhook_events_dropped" [reason, number],

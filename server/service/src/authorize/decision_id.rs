@@ -11,6 +11,11 @@ impl std::fmt::Display for DecisionId {
 }
 
 impl DecisionId {
+    /// Whether a text has the form of [`Self::to_text`].
+    pub(crate) fn is_text(text: &str) -> bool {
+        text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+    }
+
     /// Sixteen hexadecimal digits, without the cost of formatting.
     pub(crate) fn to_text(self) -> String {
         let digit = |at: u32| char::from_digit((self.0 >> (60 - 4 * at)) as u32 & 0xf, 16);

@@ -2,7 +2,7 @@
 //!
 //! The first confirms that the request runs. A client may leave while the admission is on its way
 //! to Envoy, and such holds must expire soon and unspent. The second, at the stream's end, settles.
-//! After ext_proc, there is only a call for a request that ends before its output.
+//! After ext_proc, there is only a call for a request that ends before its decision or output.
 
 use std::sync::Arc;
 
@@ -14,7 +14,9 @@ use tollgate_core::reservation::HOLD_TERM;
 use tollgate_nodes::tag_codec;
 use tollgate_usage::UnknownKeyError;
 
-use super::{PENDING_KEY, PendingCosts, Refund, RemoteHolds, SettledCost, Ticket};
+use super::{
+    ONLY_BILL, PENDING_KEY, PendingCosts, Refund, RemoteHolds, SettledCost, Ticket, hold_of,
+};
 use crate::decide::DecideError;
 use crate::error::CallError;
 use crate::finish_on_drop::FinishOnDrop;
@@ -37,8 +39,14 @@ impl RemoteHolds {
         let is_unsent = entries().any(|it| it.key == "sent" && it.value == "-");
         let refund = entries().find(|it| is_unsent && [RECEIPT_KEY, BILL_KEY].contains(&it.key));
         let Some(refund) = refund else { return self.update_hold(request).await };
-        let (refunded, updated) =
-            tokio::join!(self.refund_entry(refund), self.update_hold(request));
+        let has_no_costs = entries().any(|it| it.key == PENDING_KEY && it.value == ONLY_BILL);
+        let update = async {
+            match tag_codec::parse_uuid(refund.value).filter(|_| has_no_costs) {
+                Some(bill) => self.end_pending(hold_of(bill), HoldAction::Cancel, &[]).await,
+                None => self.update_hold(request).await,
+            }
+        };
+        let (refunded, updated) = tokio::join!(self.refund_entry(refund), update);
         refunded.and(updated)
     }
 
@@ -48,7 +56,7 @@ impl RemoteHolds {
         if let Some(pending) = value(PENDING_KEY).and_then(PendingCosts::parse) {
             let id = pending.id;
             let costs = pending.choose(|key| value(key).unwrap_or_default());
-            return self.settle_pending(id, &costs).await;
+            return self.end_pending(id, SettledCost::action(&costs), &costs).await;
         }
         let Some(entry) = entries().find(|it| [START_KEY, HOLD_KEY].contains(&it.key)) else {
             return Ok(());
@@ -79,12 +87,13 @@ impl RemoteHolds {
     }
 
     /// The processor settles the request too, a little later, so this needs no backlog.
-    async fn settle_pending(
+    async fn end_pending(
         &self,
         id: ReservationId,
+        action: HoldAction,
         costs: &[SettledCost],
     ) -> Result<(), CallError> {
-        match self.send(id, SettledCost::action(costs)).await {
+        match self.send(id, action).await {
             UpdateResult::Applied(_) => self.reporter.settled(costs),
             UpdateResult::Unknown => {}
             UpdateResult::Failed => return Err(DecideError::TimedOut.into()),

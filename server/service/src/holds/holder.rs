@@ -82,6 +82,8 @@ struct Pending {
     has_costs: bool,
     /// See [`Hold::is_shared`].
     is_shared: bool,
+    /// The costs of a request whose end Envoy should have reported first.
+    unreported: Vec<SettledCost>,
 }
 
 /// One request's slots and estimates. Dropping it ends them; without costs, they spend nothing.
@@ -160,6 +162,8 @@ impl Holder {
         state.running.insert(id);
         let confirmed = (self.local.is_none() && has_costs).then(|| {
             self.push(&mut state, id, HoldAction::Renew(HOLD_TERM), Duration::ZERO);
+            // Envoy's report of a client that has just left may cancel the holds first.
+            state.pending.last_mut().into_iter().for_each(|first| first.is_shared = true);
             self.end_of_round(state.round + 1)
         });
         let stage = Stage::Running(HoldAction::Cancel);
@@ -247,7 +251,9 @@ impl Holder {
             let is_lost = match (result, &update.action) {
                 (UpdateResult::Failed, _) if now < *until => {
                     let (update, due) = (update.clone(), now.plus(RETRY_INTERVAL));
-                    state.pending.push(Pending { update, due, is_repeated: true, ..*sent });
+                    let unreported = sent.unreported.clone();
+                    let again = Pending { update, due, is_repeated: true, unreported, ..*sent };
+                    state.pending.push(again);
                     false
                 }
                 (UpdateResult::Failed, _) if sent.has_costs => {
@@ -256,7 +262,13 @@ impl Holder {
                 }
                 (UpdateResult::Failed, HoldAction::Settle(_)) => true,
                 (UpdateResult::Unknown, HoldAction::Settle(_)) => !is_repeated && !sent.is_shared,
-                (UpdateResult::Unknown, HoldAction::Renew(_)) => state.running.remove(&update.id),
+                (UpdateResult::Unknown, HoldAction::Renew(_)) => {
+                    !sent.is_shared && state.running.remove(&update.id)
+                }
+                (UpdateResult::Applied(_), _) => {
+                    self.reporter.unreported(&sent.unreported);
+                    false
+                }
                 _ => false,
             };
             if is_lost {
@@ -278,6 +290,7 @@ impl Holder {
             is_repeated: false,
             has_costs: false,
             is_shared: false,
+            unreported: Vec::new(),
         });
         self.wake.notify_one();
     }
@@ -320,13 +333,13 @@ impl Hold {
     }
 
     /// Charges these costs after `delay`, unless another process has ended the holds by then.
-    pub(crate) fn settle_unless_ended(mut self, costs: &[SettledCost], delay: Duration) {
+    pub(crate) fn settle_unless_ended(mut self, costs: Vec<SettledCost>, delay: Duration) {
         self.stage = Stage::Ended;
         let mut state = self.holder.state.lock();
         state.running.remove(&self.id);
-        self.holder.push(&mut state, self.id, SettledCost::action(costs), delay);
+        self.holder.push(&mut state, self.id, SettledCost::action(&costs), delay);
         if let Some(end) = state.pending.last_mut() {
-            (end.has_costs, end.is_repeated) = (true, true);
+            (end.has_costs, end.is_repeated, end.unreported) = (true, true, costs);
         }
     }
 }

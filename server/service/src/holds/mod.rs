@@ -15,7 +15,7 @@ mod service;
 mod ticket;
 
 pub use self::holder::{Hold, Holder};
-pub(crate) use self::pending::{PENDING_KEY, PendingCosts};
+pub(crate) use self::pending::{ONLY_BILL, PENDING_KEY, PendingCosts, hold_of};
 pub(crate) use self::remote::{Refund, RemoteHolds};
 pub(crate) use self::service::HoldService;
 pub use self::ticket::{SettledCost, Ticket};

@@ -7,12 +7,22 @@ use std::sync::Arc;
 
 use serde_json::json;
 use tollgate_auth::CostBasis;
+use tollgate_core::bill::BillId;
 use tollgate_core::key::ReservationId;
 
 use super::SettledCost;
 
 /// The key of these costs in Envoy's metadata and in its report. An empty value makes no report.
 pub(crate) const PENDING_KEY: &str = "pending";
+
+/// The value of a request whose report matters only if it was not sent. Envoy's configuration uses
+/// it for a request that got no decision.
+pub(crate) const ONLY_BILL: &str = "bill";
+
+/// The ID of the holds of the request with this bill, so that Envoy can name them without a decision.
+pub(crate) const fn hold_of(bill: BillId) -> ReservationId {
+    ReservationId::from_halves(bill.sender, bill.sequence).in_groups(0)
+}
 
 /// A limit's name and stored name, the hits, and their basis.
 type Row = (String, String, u64, String);
@@ -54,8 +64,10 @@ impl PendingCosts {
     pub(super) fn choose<'a>(self, value: impl Fn(&'static str) -> &'a str) -> Vec<SettledCost> {
         let flags = value("flags");
         let is_deadline = self.has_deadline && flags.split(',').any(|flag| flag == "UT");
-        // Envoy sets no flag when it drops a response that exceeds its buffer.
-        let is_dropped = value("details") == "response_payload_too_large";
+        // Envoy sets no flag when a response exceeds its buffer, or when the processor dies.
+        let details = value("details");
+        let is_dropped =
+            details == "response_payload_too_large" || details.starts_with("ext_proc_error");
         if value("sent") == "-" {
             let free = |cost| SettledCost { hits: 0, basis: CostBasis::NotSent, ..cost };
             self.left.into_iter().map(free).collect()

@@ -14,6 +14,7 @@ pub(super) struct HoldReporter {
     lost: LogThrottle,
     failed: LogThrottle,
     invalid: LogThrottle,
+    unreported: LogThrottle,
 }
 
 impl HoldReporter {
@@ -35,6 +36,21 @@ impl HoldReporter {
                     "a `cost` failed or was negative, so its request was charged the estimate"
                 );
             }
+        }
+    }
+
+    /// Counts costs that were charged without Envoy's report. An unsent request needs none.
+    pub(super) fn unreported(&self, costs: &[SettledCost]) {
+        self.settled(costs);
+        if costs.iter().any(|it| it.basis != CostBasis::NotSent)
+            && let Some(number) = self.unreported.count()
+        {
+            log!(
+                events::SETTLEMENT_UNREPORTED,
+                number,
+                "Envoy did not report why a request ended, so it was charged as if its client had \
+                 left; unless Envoy has stopped, check the two filters before ext_proc"
+            );
         }
     }
 

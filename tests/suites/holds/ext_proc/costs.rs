@@ -152,6 +152,8 @@ routes:
         wait_remaining(node.http_addr(), "slots", 1, TIMEOUT).await?;
         ensure!(sent().await? - before == messages, "{path}: {}", sent().await? - before);
     }
+    ensure!(envoy.get("/unknown", &[]).await?.status == 404);
+    ensure!(envoy.get("/open", &[]).await?.status == 200);
     ensure!(envoy.counter("cluster.tollgate-reports.upstream_rq_total").await? == 0);
     Ok(())
 }
@@ -184,22 +186,15 @@ async fn queued_request_that_leaves_is_free() -> anyhow::Result<()> {
   billed: {limit: 100, window: year, metered: true}
   slots: {concurrent: 2}
 routes: [{id: work, auth: none, limits: [pace, slots, {name: billed, cost: 5}]}]";
-    for is_reported in [true, false] {
-        let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
-        let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
-        if !is_reported {
-            recipe.filter()["grpc_service"]["initial_metadata"] = serde_json::json!([]);
-        }
-        let envoy = recipe.start().await?;
-        let node = node.http_addr();
-        ensure!(status(&mut send(envoy.address(), "/", "json").await?).await? == 200);
-        let requests = model.seen.lock().requests;
-        let queued = send(envoy.address(), "/", "json").await?;
-        wait_remaining(node, "billed", 90, TIMEOUT).await?;
-        drop(queued);
-        wait_remaining(node, "billed", 95, TIMEOUT).await?;
-        wait_remaining(node, "slots", 2, TIMEOUT).await?;
-        ensure!(model.seen.lock().requests == requests);
-    }
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
+    let node = node.http_addr();
+    ensure!(status(&mut send(envoy.address(), "/", "json").await?).await? == 200);
+    let queued = send(envoy.address(), "/", "json").await?;
+    wait_remaining(node, "billed", 90, TIMEOUT).await?;
+    drop(queued);
+    wait_remaining(node, "billed", 95, TIMEOUT).await?;
+    wait_remaining(node, "slots", 2, TIMEOUT).await?;
+    ensure!(model.seen.lock().requests == 1);
     Ok(())
 }

@@ -52,7 +52,7 @@ async fn wait_progress(model: &Model) -> anyhow::Result<()> {
     wait_requests(model, before + 20).await
 }
 
-async fn wait_requests(model: &Model, total: usize) -> anyhow::Result<()> {
+pub(super) async fn wait_requests(model: &Model, total: usize) -> anyhow::Result<()> {
     wait::until("further requests", 3 * TIMEOUT, async || match model.seen.lock().requests {
         count if count >= total => Probe::Ready(()),
         count => Probe::NotYet(count.to_string()),
@@ -147,6 +147,30 @@ async fn request_that_is_cut_before_its_response_is_free() -> anyhow::Result<()>
     node.start_again().await?;
     ensure!(remaining(node.http_addr(), "tokens").await? == before);
     Ok(())
+}
+
+#[tokio::test]
+async fn killed_node_bills_only_forwarded_calls() -> anyhow::Result<()> {
+    if lacks_envoy("faults::killed_node_bills_only_forwarded_calls")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let sections = "limits:
+  pace: {rate: 1/min, burst: 1, algorithm: token_bucket, wait: 1m}
+  calls: {limit: 100, window: year, metered: true}
+  tokens: {limit: 1000, window: year, metered: true}
+routes: [{id: chat, auth: none, limits: [pace, calls, {name: tokens, usage: openai_chat, reserve: 100}]}]";
+    let mut node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
+    let mut sent = send(envoy.address(), "/", "hang").await?;
+    wait_requests(&model, 1).await?;
+    let mut queued = send(envoy.address(), "/", "json").await?;
+    wait_remaining(node.http_addr(), "calls", 98, TIMEOUT).await?;
+    node.kill()?;
+    ensure!(status(&mut sent).await? == 503 && status(&mut queued).await? == 503);
+    node.start_again().await?;
+    wait_remaining(node.http_addr(), "calls", 99, TIMEOUT).await?;
+    wait_remaining(node.http_addr(), "tokens", 1000, TIMEOUT).await
 }
 
 #[tokio::test]

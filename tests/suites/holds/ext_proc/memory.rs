@@ -66,10 +66,13 @@ fn messages() -> Vec<ProcessingRequest> {
 
 type Open = (tokio::sync::mpsc::Sender<ProcessingRequest>, Streaming<ProcessingResponse>);
 
-async fn open(channel: Channel) -> anyhow::Result<Open> {
+async fn open(channel: Channel, number: u64) -> anyhow::Result<Open> {
     let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
     let requests = stream::poll_fn(move |cx| receiver.poll_recv(cx));
-    let mut replies = ExternalProcessorClient::new(channel).process(requests).await?.into_inner();
+    let mut call = tonic::Request::new(requests);
+    let bill = format!("{number:08x}-0000-4000-8000-000000000000");
+    call.metadata_mut().insert("tollgate-bill", bill.parse()?);
+    let mut replies = ExternalProcessorClient::new(channel).process(call).await?.into_inner();
     for message in messages() {
         sender.send(message).await?;
         let reply = replies.message().await?.and_then(|it| it.response).context("no reply")?;
@@ -85,9 +88,10 @@ routes: [{id: chat, auth: none, limits: [slots, {name: tokens, usage: openai_cha
     let mut node = Tollgate::builder().sections(sections).start().await?;
     let (pid, mut streams) = (node.process().pid(), Vec::new());
     let before = anonymous_bytes(pid)?;
-    for _ in 0..STREAMS / STREAMS_OF_CONNECTION {
+    for connection in 0..STREAMS / STREAMS_OF_CONNECTION {
         let channel = node.channel().await?;
-        let opening = stream::iter(0..STREAMS_OF_CONNECTION).map(|_| open(channel.clone()));
+        let opening = stream::iter(0..STREAMS_OF_CONNECTION)
+            .map(|at| open(channel.clone(), connection * STREAMS_OF_CONNECTION + at));
         streams.push(opening.buffer_unordered(16).try_collect::<Vec<_>>().await?);
     }
     ensure!(remaining(node.http_addr(), "slots").await? == 0);

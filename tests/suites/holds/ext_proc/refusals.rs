@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tollgate_tests::http;
-use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::tollgate::{Builder, Tollgate};
 
 use super::super::model::{DONE, Model};
-use super::super::{STREAM, TIMEOUT, status};
+use super::super::{STREAM, TIMEOUT, send, status, wait_remaining};
+use super::faults::wait_requests;
 use super::{DUPLEX, Recipe, lacks_envoy};
 
 const SECTIONS: &str = r#"providers:
@@ -16,15 +17,21 @@ const SECTIONS: &str = r#"providers:
 limits:
   slots: {concurrent: 1}
   tokens: {limit: 1000, window: 365d}
+  calls: {limit: 1000, window: month, metered: true}
 route_defaults: {auth: none}
 routes:
   - {id: private, match: {path: /private}, auth: keys, limits: [slots]}
   - {id: slot, match: {path: /slot}, limits: [slots]}
   - {id: chat, match: {path: /chat}, limits: [{name: tokens, usage: openai_chat, reserve: 1}]}
+  - {id: billed, match: {path: /billed}, limits: [calls]}
   - {id: model, match: {path: /model}, allow: "request.body['/model'] == 'small'"}
 "#;
 
 const JSON: (&str, &str) = ("content-type", "application/json");
+
+fn node_builder() -> Builder {
+    Tollgate::builder().node("data_dir: data").sections(SECTIONS)
+}
 
 #[tokio::test]
 async fn missing_setting_denies_with_its_name() -> anyhow::Result<()> {
@@ -32,7 +39,7 @@ async fn missing_setting_denies_with_its_name() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
-    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let node = node_builder().start().await?;
     let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
     recipe.filter()["failure_mode_allow"] = true.into();
     let with = |key: &str, value: Value| {
@@ -42,8 +49,11 @@ async fn missing_setting_denies_with_its_name() -> anyhow::Result<()> {
     };
     let skips_headers = json!({"request_header_mode": "SKIP", "request_body_mode": "BUFFERED"});
     let no_body = recipe.clone().with_modes("NONE", "STREAMED");
+    let mut no_bill = recipe.clone();
+    no_bill.filter()["grpc_service"]["initial_metadata"] = json!([]);
     for (recipe, cases) in [
-        (with("request_attributes", json!([])), &[("/slot", "source.address")][..]),
+        (no_bill, &[("/chat", "tollgate-bill"), ("/billed", "tollgate-bill")][..]),
+        (with("request_attributes", json!([])), &[("/slot", "source.address")]),
         (with("processing_mode", skips_headers), &[("/slot", "request_header_mode")]),
         (with("processing_mode", json!({})), &[("/slot", "when a request ends")]),
         (no_body, &[("/chat", "request_body_mode"), ("/model", "body")]),
@@ -54,13 +64,55 @@ async fn missing_setting_denies_with_its_name() -> anyhow::Result<()> {
             ensure!(response.status == 503 && response.text().contains(text), "{response:?}");
         }
     }
-    let closed = Tollgate::builder().sections(SECTIONS).decide("anonymous: false").start().await?;
+    let closed = node_builder().decide("anonymous: false").start().await?;
     let mut recipe = Recipe::new(&[closed.decide_addr()], model.address)?;
     recipe.filter()["failure_mode_allow"] = true.into();
     ensure!(recipe.start().await?.get("/slot", &[]).await?.status == 503);
     ensure!(model.seen.lock().requests == 0);
     node.wait_events("ext_proc_settings", 1).await?;
-    Ok(())
+    wait_remaining(node.http_addr(), "calls", 1000, TIMEOUT).await?;
+    wait_remaining(node.http_addr(), "tokens", 1000, TIMEOUT).await
+}
+
+#[tokio::test]
+async fn missing_report_is_logged() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::missing_report_is_logged")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = node_builder().start().await?;
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    recipe.0["layered_runtime"] = json!({});
+    let envoy = recipe.start().await?;
+    let stream = send(envoy.address(), "/chat", "hang").await?;
+    wait_requests(&model, 1).await?;
+    drop(stream);
+    node.wait_events("settlement_unreported", 1).await.map(drop)
+}
+
+#[tokio::test]
+async fn second_decision_is_not_billed() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::second_decision_is_not_billed")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = node_builder().start().await?;
+    let ext_authz = json!({"name": "envoy.filters.http.ext_authz", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz",
+        "grpc_service": {"envoy_grpc": {"cluster_name": "tollgate"}, "timeout": "30s"},
+    }});
+    // Only ext_authz charges the request. If it comes first, the request is not forwarded.
+    for (at, status, left, forwarded) in [(2, 503, 999, 0), (3, 200, 998, 1)] {
+        let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+        let filters = recipe.manager()["http_filters"].as_array_mut().context("no filters")?;
+        filters.insert(at, ext_authz.clone());
+        let envoy = recipe.start().await?;
+        let response = envoy.get("/billed", &[]).await?;
+        ensure!(response.status == status, "{response:?}");
+        wait_remaining(node.http_addr(), "calls", left, TIMEOUT).await?;
+        ensure!(model.seen.lock().requests == forwarded);
+    }
+    node.wait_events("ext_proc_settings", 1).await.map(drop)
 }
 
 #[tokio::test]
@@ -69,7 +121,7 @@ async fn early_replies_of_envoy_pass() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
-    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let node = node_builder().start().await?;
     let recipe = Recipe::new(&[node.decide_addr()], model.address)?;
     let kind = "type.googleapis.com/envoy.extensions.filters.http.buffer.v3.Buffer";
     for mut recipe in [recipe.clone(), recipe.with_modes(DUPLEX, DUPLEX)] {
@@ -94,7 +146,7 @@ async fn dead_node_forwards_nothing() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
-    let mut node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let mut node = node_builder().start().await?;
     let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
     node.kill()?;
     ensure!(envoy.get("/private", &[]).await?.status == 503);
@@ -108,7 +160,7 @@ async fn trailers_take_no_body_past_its_policy() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
-    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let node = node_builder().start().await?;
     let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
     recipe.manager()["http_protocol_options"] = json!({"enable_trailers": true});
     let modes = [("BUFFERED", "STREAMED"), (DUPLEX, DUPLEX)];
@@ -138,7 +190,7 @@ async fn revoked_key_ends_its_stream() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
-    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let node = node_builder().start().await?;
     let created = node.run_json(&["keys", "create", "--client", "acme"])?;
     let [key, id] = [&created["key"], &created["issued"]["id"]].map(Value::as_str);
     let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;

@@ -13,13 +13,13 @@ use tollgate_proto::authorization::{CheckResponseView, HttpResponseView};
 use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed, Streamed};
 use tollgate_proto::ext_proc::{Direction, Head, HeaderEdits, Message};
 
-use super::Processor;
 use super::channel::{Channel, unreadable};
 use super::charges::{Charges, Owed};
 use super::head::{self, CallMetadata};
 use super::relay::Relay;
 use super::stop::{Stop, owned};
 use super::upload::Upload;
+use super::{DECIDED_TWICE, Processor};
 use crate::authorize::{AuthzResult, response};
 use crate::holds::PENDING_KEY;
 use crate::snapshot::{ActiveConfig, RouteSettings};
@@ -30,6 +30,8 @@ const NO_MODES: &str =
 const NO_ADDRESS: &str = "`request_attributes` of Envoy's ext_proc filter must list source.address";
 const NO_BODY: &str = "this route reads the request body, which Envoy's ext_proc filter does not \
     send in time; set `request_body_mode` to BUFFERED or FULL_DUPLEX_STREAMED";
+const NO_REPORT: &str = "this route charges a request, but Envoy does not report why one ends; add \
+    `tollgate-bill` and the two filters before ext_proc, as in docs/ext-proc.md";
 
 /// A request that Envoy holds back.
 pub(super) struct Admission<'a> {
@@ -75,6 +77,9 @@ impl Admission<'_> {
         if [modes.request, modes.response].contains(&BodySendMode::Grpc) {
             return Err(unreadable());
         }
+        if head::has_ext_authz_decision(&head) {
+            return Err(processor.misconfigured(DECIDED_TWICE));
+        }
         // Any other spelling would hide a header from lookups.
         if head.lines.iter().any(|(name, _)| name.bytes().any(|it| it.is_ascii_uppercase())) {
             return Err(processor.refuse(&Denial::new(reasons::HEADER_NAME)));
@@ -94,6 +99,9 @@ impl Admission<'_> {
         let reading = self.read_body(&request).await?;
         request.context.extend(reading.entries());
         let mut allowed = self.decide(&request).await?;
+        if self.charges.as_ref().is_some_and(|it| it.lacks_report()) {
+            return Err(self.processor.misconfigured(NO_REPORT));
+        }
         self.wait(allowed.delay).await?;
         if let Some(content_type) = &reading.content_type {
             allowed.request_edits.set(CONTENT_TYPE.as_str(), content_type.as_bytes());
@@ -125,7 +133,7 @@ impl Admission<'_> {
         self.upload.forward(self.channel, request_edits, metadata, response).await?;
         self.channel.is_forwarded = true;
         if let Some(charges) = self.charges {
-            charges.set_forwarded();
+            charges.is_forwarded = true;
         }
         Ok(relay)
     }

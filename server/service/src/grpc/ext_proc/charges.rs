@@ -17,14 +17,11 @@ use tollgate_edge::Meter;
 
 use super::ExtProc;
 use crate::decide::{Decider, Receipt};
-use crate::holds::{Hold, PENDING_KEY, PendingCosts, SettledCost, Ticket};
+use crate::holds::{Hold, ONLY_BILL, PENDING_KEY, PendingCosts, SettledCost, Ticket};
 use crate::snapshot::ActiveConfig;
 
 /// The time for Envoy's report, after which the request is settled without it.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The metadata of a request that has only fixed costs to refund.
-const ONLY_BILL: &str = "bill";
 
 /// The holds, receipt and meter of an admitted request.
 pub(super) struct Charges {
@@ -41,8 +38,9 @@ pub(super) struct Charges {
     pending: Option<String>,
     /// Whether the costs read the response's body or trailers.
     reads_rest: bool,
-    /// When Envoy was told to forward the request.
-    forwarded_at: Option<Monotonic>,
+    /// Whether Envoy was told to forward the request.
+    pub(super) is_forwarded: bool,
+    is_waived: bool,
     admitted_at: Monotonic,
     has_deadline: bool,
     has_head: bool,
@@ -81,7 +79,8 @@ impl Charges {
             bill,
             pending: None,
             reads_rest,
-            forwarded_at: None,
+            is_forwarded: false,
+            is_waived: false,
             admitted_at: service.decider.clock().monotonic(),
             has_deadline: false,
             has_head: false,
@@ -98,6 +97,14 @@ impl Charges {
         self.ticket().is_some()
     }
 
+    /// Whether a charge depends on a report that Envoy is not set to make.
+    pub(super) fn lacks_report(&self) -> bool {
+        let is_priced = |limit: &RouteLimit| !limit.is_shadow && limit.response_cost().is_some();
+        self.bill.is_none()
+            && (self.receipt.is_some()
+                || self.has_estimates() && self.limits().iter().any(is_priced))
+    }
+
     /// Whether a limit outside shadow mode needs the response's usage.
     pub(super) fn enforces_usage(&self) -> bool {
         self.ticket().is_some_and(|ticket| ticket.enforces_usage(self.limits()))
@@ -109,8 +116,11 @@ impl Charges {
         self.meter.start(headers, true, deadline);
     }
 
-    pub(super) fn set_forwarded(&mut self) {
-        self.forwarded_at = Some(self.decider.clock().monotonic());
+    /// Charges nothing for a request that the upstream has answered. It keeps its slots.
+    pub(super) fn waive(&mut self) {
+        self.is_waived = true;
+        // The other decision may share the bill, which a void would refund too.
+        self.receipt.take().into_iter().for_each(|receipt| self.decider.queue_refund(receipt));
     }
 
     /// Notes the upstream's head, and returns whether the costs depend on what follows it.
@@ -183,17 +193,13 @@ impl Charges {
 
     /// Ends a request whose stream Envoy has closed.
     pub(super) fn settle_unless_reported(&mut self) {
-        let Some(forwarded_at) = self.forwarded_at else { return };
-        if self.pending.as_deref().is_none_or(str::is_empty) || !self.has_estimates() {
+        let is_pending = self.pending.as_deref().is_some_and(|it| !it.is_empty());
+        if !(self.is_forwarded && is_pending && self.has_estimates()) {
             return;
         }
-        let mut response = self.summary(false);
-        // An Envoy that has not got the decision cannot report the costs.
-        let age = self.decider.clock().monotonic().since(forwarded_at);
-        response.reached_upstream &= self.has_head || age > REPORT_TIMEOUT;
-        let costs = self.costs(&response);
+        let costs = self.costs(&self.summary(false));
         if let Some((hold, _)) = self.holds.take() {
-            hold.settle_unless_ended(&costs, REPORT_TIMEOUT);
+            hold.settle_unless_ended(costs, REPORT_TIMEOUT);
         }
     }
 
@@ -212,13 +218,16 @@ impl Charges {
 
     fn summary(&self, is_broken: bool) -> ResponseSummary {
         let mut response = self.response(is_broken);
-        response.reached_upstream &= self.forwarded_at.is_some();
+        response.reached_upstream &= self.is_forwarded;
         response
     }
 
     /// The response so far, of a request that is taken to be forwarded.
     fn response(&self, is_broken: bool) -> ResponseSummary {
-        self.meter.summary(self.decider.clock().monotonic().since(self.admitted_at), is_broken)
+        let age = self.decider.clock().monotonic().since(self.admitted_at);
+        let mut response = self.meter.summary(age, is_broken);
+        response.reached_upstream &= !self.is_waived;
+        response
     }
 }
 

@@ -11,8 +11,9 @@ use tollgate_telemetry::trace::{ContextSource, Tracer};
 
 use super::super::deadline;
 use super::super::frame::find_header;
-use crate::authorize::{IDENTITY_KEY, MAY_WAIT_KEY, REFUNDS_KEY};
+use crate::authorize::{DecisionId, IDENTITY_KEY, MAY_WAIT_KEY, REFUNDS_KEY};
 use crate::call_info::CallInfo;
+use crate::holds::hold_of;
 
 /// The names of a certificate, in the order in which ext_authz picks its principal.
 const PRINCIPALS: [&str; 3] = [
@@ -33,6 +34,8 @@ const REMOVALS_MAX: usize = 80;
 /// The settings in a call's metadata. Only Envoy's configuration sets them, never its client.
 pub(super) struct CallMetadata {
     pub(super) info: CallInfo,
+    /// The ID for the request's holds, or an empty text.
+    hold: String,
     /// Tollgate's route, if Envoy's route names it.
     route: Option<String>,
     /// The identity's fields for the dynamic metadata.
@@ -48,8 +51,10 @@ impl CallMetadata {
             find_header(metadata, name).map(|it| String::from_utf8_lossy(it.as_bytes()).into())
         };
         let parent = tracer.parent(metadata, ContextSource::Caller);
+        let info = CallInfo { parent, ..CallInfo::default() }.with_bill(metadata);
         Self {
-            info: CallInfo { parent, ..CallInfo::default() }.with_bill(metadata),
+            hold: info.bill.map(|bill| hold_of(bill).to_string()).unwrap_or_default(),
+            info,
             route: text("tollgate-route"),
             identity: text("tollgate-identity"),
             sends_body_on_demand: find_header(metadata, "tollgate-request-body")
@@ -63,7 +68,7 @@ impl CallMetadata {
             names.iter().filter_map(|name| head.attribute(name)).find(|value| !value.is_empty())
         };
         let mut context = vec![(MAY_WAIT_KEY, ""), (REFUNDS_KEY, "")];
-        context.extend(sees_end.then_some((REPORTS_END_KEY, "")));
+        context.extend(sees_end.then_some((REPORTS_END_KEY, &*self.hold)));
         context.extend(self.route.as_deref().map(|route| (ROUTE_KEY, route)));
         context.extend(self.identity.as_deref().map(|names| (IDENTITY_KEY, names)));
         let text = |name| head.text(name).unwrap_or_default();
@@ -81,6 +86,11 @@ impl CallMetadata {
             normalized: None,
         })
     }
+}
+
+/// Whether Envoy's ext_authz filter has asked Tollgate too. OPA's IDs of decisions are UUIDs.
+pub(super) fn has_ext_authz_decision(head: &Head) -> bool {
+    head.ext_authz_decision.as_deref().is_some_and(DecisionId::is_text)
 }
 
 fn lines(head: &Head) -> impl Iterator<Item = (&str, &[u8])> {

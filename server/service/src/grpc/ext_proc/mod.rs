@@ -41,6 +41,9 @@ use crate::decide::Decider;
 use crate::events::{self, log};
 use crate::holds::Holder;
 
+const DECIDED_TWICE: &str = "Envoy asks Tollgate about this request with both ext_authz and \
+    ext_proc; turn off one of the filters for its route";
+
 /// Answers Envoy's ext_proc filter.
 #[derive(Clone)]
 pub struct ExtProc {
@@ -123,7 +126,7 @@ impl Processor {
         }
     }
 
-    /// The denial of a request for which Envoy's filter lacks a setting.
+    /// The denial of a request for which Envoy's filter is misconfigured.
     #[cold]
     fn misconfigured(&self, error: &str) -> Stop {
         self.log_misconfigured(error);
@@ -136,7 +139,7 @@ impl Processor {
                 events::EXT_PROC_SETTINGS,
                 error,
                 number,
-                "Envoy's ext_proc filter lacks a setting"
+                "Envoy's ext_proc filter is misconfigured"
             );
         }
     }

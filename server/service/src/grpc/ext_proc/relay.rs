@@ -14,11 +14,11 @@ use tollgate_proto::ext_proc::Direction::{Request, Response};
 use tollgate_proto::ext_proc::{BodyEdit, Chunk, Head, HeaderEdits, Message, Modes, Reply};
 use tollgate_runtime::boxed::out_of_line;
 
-use super::Processor;
 use super::channel::{Channel, unreadable};
 use super::charges::Charges;
-use super::head::{add_difference, to_header_map};
+use super::head::{add_difference, has_ext_authz_decision, to_header_map};
 use super::stop::Stop;
+use super::{DECIDED_TWICE, Processor};
 use crate::authorize::Admitted;
 
 const NO_DETAILS: &str = "`response_attributes` of Envoy's ext_proc filter must list \
@@ -169,6 +169,11 @@ impl Exchange<'_> {
     fn read_head(&mut self, head: &Head) -> (Reply, bool) {
         let mut edits = std::mem::take(&mut self.relay.response_edits);
         let (mut needs_body, mut is_last) = (false, true);
+        // That filter follows ext_proc. An error would only make the client repeat its request.
+        let is_charged_twice = has_ext_authz_decision(head);
+        if is_charged_twice {
+            self.processor.log_misconfigured(DECIDED_TWICE);
+        }
         if let Some(charges) = self.charges.as_deref_mut() {
             let status = head.text(":status").and_then(|it| it.parse().ok());
             let status = status.unwrap_or(StatusCode::BAD_GATEWAY);
@@ -179,6 +184,9 @@ impl Exchange<'_> {
                 let is_reached = head.attribute("upstream.local_address").is_some();
                 charges.meter.fail(is_reached, Some(status).filter(StatusCode::is_server_error));
             } else {
+                if is_charged_twice {
+                    charges.waive();
+                }
                 let before = to_header_map(head);
                 let mut headers = before.clone();
                 charges.meter.read_head(status, &mut headers, head.is_end);

@@ -8,7 +8,11 @@ use tollgate_proto::ext_proc::{HeaderEdits, Reply};
 
 use super::super::frame::FrameBuffer;
 use crate::authorize::envoy_denial;
-use crate::holds::PENDING_KEY;
+use crate::codes::{DISK_FAULT, TIMED_OUT};
+use crate::holds::{ONLY_BILL, PENDING_KEY};
+
+/// The reasons of denials whose charges may have been stored.
+const IN_DOUBT: [&str; 2] = [TIMED_OUT.name(), DISK_FAULT.name()];
 
 /// Why a stream ends.
 #[derive(Debug)]
@@ -93,10 +97,12 @@ fn denial_reply(view: CheckResponseView<'_>) -> Reply {
     reply.with_metadata(last_metadata(&view.metadata))
 }
 
-/// These entries, and one that spares Envoy its report of the request's end.
+/// These entries, and one that spares Envoy its report, unless the ledger may have charged the request.
 fn last_metadata(entries: &[TextPair<'_>]) -> Vec<(String, String)> {
+    let is_in_doubt =
+        entries.iter().any(|(name, value)| *name == "reason" && IN_DOUBT.contains(&&**value));
     let mut metadata = owned(entries);
-    metadata.push((PENDING_KEY.to_owned(), String::new()));
+    metadata.push((PENDING_KEY.to_owned(), if is_in_doubt { ONLY_BILL } else { "" }.to_owned()));
     metadata
 }
 
