@@ -30,7 +30,7 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.set_filter_state.v3.Config
               on_request_headers:
-              - {object_key: tollgate.bill, factory_key: envoy.string, format_string: {text_format_source: {inline_string: "%UNIQUE_ID%"}}}
+              - {object_key: tollgate.ext_proc.bill, factory_key: envoy.string, format_string: {text_format_source: {inline_string: "%UNIQUE_ID%"}}}
           - name: envoy.filters.http.ratelimit
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
@@ -48,10 +48,11 @@ static_resources:
                 - generic_key: # an empty value makes no call
                     descriptor_key: pending
                     descriptor_value: "%CEL('tollgate' in metadata.filter_metadata ? metadata.filter_metadata['tollgate'].pending : 'bill')%"
-                - generic_key: {descriptor_key: bill, descriptor_value: "%FILTER_STATE(tollgate.bill:PLAIN)%"}
+                - generic_key: {descriptor_key: bill, descriptor_value: "%FILTER_STATE(tollgate.ext_proc.bill:PLAIN)%"}
                 - generic_key: {descriptor_key: sent, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_TX_BEG)%", default_value: "-"}
                 - generic_key: {descriptor_key: flags, descriptor_value: "%RESPONSE_FLAGS%", default_value: "-"}
                 - generic_key: {descriptor_key: details, descriptor_value: "%RESPONSE_CODE_DETAILS%", default_value: "-"}
+                - generic_key: {descriptor_key: ext_authz, descriptor_value: "%DYNAMIC_METADATA(envoy.filters.http.ext_authz:decision_id)%", default_value: "-"}
           - name: envoy.filters.http.ext_proc
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor
@@ -59,7 +60,7 @@ static_resources:
                 envoy_grpc: {cluster_name: tollgate}
                 initial_metadata:
                 - {key: authorization, value: "Bearer PROXY_TOKEN"}
-                - {key: tollgate-bill, value: "%FILTER_STATE(tollgate.bill:PLAIN)%"}
+                - {key: tollgate-bill, value: "%FILTER_STATE(tollgate.ext_proc.bill:PLAIN)%"}
                 - {key: tollgate-request-body, value: on-demand}
               failure_mode_allow: false
               status_on_error: {code: ServiceUnavailable}
@@ -67,7 +68,7 @@ static_resources:
               allow_mode_override: true
               allow_content_length_header: true
               message_timeout: 130s # an upload and a queue take up to a minute each
-              request_attributes: [source.address]
+              request_attributes: [source.address, metadata.filter_metadata.tollgate.decision_id]
               response_attributes: [response.code_details, upstream.local_address]
               metadata_options:
                 receiving_namespaces: {untyped: [tollgate]}

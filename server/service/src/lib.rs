@@ -10,6 +10,7 @@ mod call_session;
 pub mod codes;
 pub mod decide;
 pub mod decision_api;
+mod decision_id;
 pub mod dependencies;
 pub mod edge_control;
 pub mod error;

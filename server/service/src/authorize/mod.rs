@@ -10,7 +10,6 @@ mod build;
 mod cached_records;
 mod context_keys;
 pub(crate) mod counted;
-mod decision_id;
 mod decision_log;
 mod envoy;
 mod envoy_body;
@@ -58,7 +57,6 @@ pub use self::context_keys::{
     LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, REFUNDS_KEY,
     ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
 };
-pub use self::decision_id::DecisionId;
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, encode_grpc_message, identity_values};
 pub(crate) use self::envoy::{
@@ -80,6 +78,7 @@ use self::step::Asker;
 use crate::call_info::CallInfo;
 use crate::call_session::CallIds;
 use crate::decide::Decider;
+pub use crate::decision_id::DecisionId;
 pub use crate::key_throttle::KeyThrottle;
 use crate::key_throttle::{Delay, DelayPolicy};
 use crate::snapshot::ActiveConfig;

@@ -14,6 +14,7 @@ use tollgate_core::reservation::HOLD_TERM;
 use tollgate_nodes::tag_codec;
 use tollgate_usage::UnknownKeyError;
 
+use super::pending::is_free;
 use super::{
     ONLY_BILL, PENDING_KEY, PendingCosts, Refund, RemoteHolds, SettledCost, Ticket, hold_of,
 };
@@ -36,8 +37,8 @@ impl RemoteHolds {
     /// Applies one call. Envoy also calls for requests that hold nothing, without a ticket.
     pub(crate) async fn apply(self: &Arc<Self>, request: &Request<'_>) -> Result<(), CallError> {
         let entries = || request.descriptors.iter().flat_map(|it| it.entries).copied();
-        let is_unsent = entries().any(|it| it.key == "sent" && it.value == "-");
-        let refund = entries().find(|it| is_unsent && [RECEIPT_KEY, BILL_KEY].contains(&it.key));
+        let is_free = is_free(|key| entries().find(|it| it.key == key).map_or("", |it| it.value));
+        let refund = entries().find(|it| is_free && [RECEIPT_KEY, BILL_KEY].contains(&it.key));
         let Some(refund) = refund else { return self.update_hold(request).await };
         let has_no_costs = entries().any(|it| it.key == PENDING_KEY && it.value == ONLY_BILL);
         let update = async {

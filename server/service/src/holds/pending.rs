@@ -11,6 +11,7 @@ use tollgate_core::bill::BillId;
 use tollgate_core::key::ReservationId;
 
 use super::SettledCost;
+use crate::decision_id::DecisionId;
 
 /// The key of these costs in Envoy's metadata and in its report. An empty value makes no report.
 pub(crate) const PENDING_KEY: &str = "pending";
@@ -22,6 +23,11 @@ pub(crate) const ONLY_BILL: &str = "bill";
 /// The ID of the holds of the request with this bill, so that Envoy can name them without a decision.
 pub(crate) const fn hold_of(bill: BillId) -> ReservationId {
     ReservationId::from_halves(bill.sender, bill.sequence).in_groups(0)
+}
+
+/// Whether Envoy's report waives the request's costs: it was not sent, or ext_authz bills it too.
+pub(super) fn is_free<'a>(value: impl Fn(&'static str) -> &'a str) -> bool {
+    value("sent") == "-" || DecisionId::is_text(value("ext_authz"))
 }
 
 /// A limit's name and stored name, the hits, and their basis.
@@ -68,7 +74,7 @@ impl PendingCosts {
         let details = value("details");
         let is_dropped =
             details == "response_payload_too_large" || details.starts_with("ext_proc_error");
-        if value("sent") == "-" {
+        if is_free(&value) {
             let free = |cost| SettledCost { hits: 0, basis: CostBasis::NotSent, ..cost };
             self.left.into_iter().map(free).collect()
         } else if is_dropped || tollgate_usage::has_failure_flag(flags) && !is_deadline {

@@ -112,7 +112,53 @@ async fn second_decision_is_not_billed() -> anyhow::Result<()> {
         wait_remaining(node.http_addr(), "calls", left, TIMEOUT).await?;
         ensure!(model.seen.lock().requests == forwarded);
     }
-    node.wait_events("ext_proc_settings", 1).await.map(drop)
+    node.wait_events("ext_proc_settings", 1).await?;
+    // Without a response, only Envoy's report shows the other filter.
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    recipe.manager()["http_filters"].as_array_mut().context("no filters")?.insert(3, ext_authz);
+    let envoy = recipe.start().await?;
+    let stream = send(envoy.address(), "/billed", "hang").await?;
+    wait_requests(&model, 2).await?;
+    wait_remaining(node.http_addr(), "calls", 996, TIMEOUT).await?;
+    drop(stream);
+    wait_remaining(node.http_addr(), "calls", 997, TIMEOUT).await
+}
+
+#[tokio::test]
+async fn second_processor_is_refused_unbilled() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::second_processor_is_refused_unbilled")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = node_builder().start().await?;
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    let filter = json!({"name": "second", "typed_config": recipe.filter()});
+    recipe.manager()["http_filters"].as_array_mut().context("no filters")?.insert(3, filter);
+    let envoy = recipe.start().await?;
+    for path in ["/billed", "/chat"] {
+        let response = http::post(envoy.address(), path, &[JSON], STREAM).await?;
+        ensure!(response.status == 503 && response.text().contains("two ext_proc"), "{response:?}");
+    }
+    ensure!(model.seen.lock().requests == 0);
+    wait_remaining(node.http_addr(), "calls", 1000, TIMEOUT).await?;
+    wait_remaining(node.http_addr(), "tokens", 1000, TIMEOUT).await
+}
+
+#[tokio::test]
+async fn constant_bill_is_refused() -> anyhow::Result<()> {
+    if lacks_envoy("refusals::constant_bill_is_refused")? {
+        return Ok(());
+    }
+    let model = Model::start().await?;
+    let node = node_builder().start().await?;
+    let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
+    recipe.filter()["grpc_service"]["initial_metadata"] =
+        json!([{"key": "tollgate-bill", "value": "6ba7b810-9dad-41d1-80b4-00c04fd430c8"}]);
+    let envoy = recipe.start().await?;
+    ensure!(envoy.get("/billed", &[]).await?.status == 200);
+    let response = envoy.get("/billed", &[]).await?;
+    ensure!(response.status == 503 && response.text().contains("new UUID"), "{response:?}");
+    wait_remaining(node.http_addr(), "calls", 999, TIMEOUT).await
 }
 
 #[tokio::test]

@@ -32,6 +32,13 @@ const NO_BODY: &str = "this route reads the request body, which Envoy's ext_proc
     send in time; set `request_body_mode` to BUFFERED or FULL_DUPLEX_STREAMED";
 const NO_REPORT: &str = "this route charges a request, but Envoy does not report why one ends; add \
     `tollgate-bill` and the two filters before ext_proc, as in docs/ext-proc.md";
+const TWO_PROCESSORS: &str = "Envoy asks Tollgate about this request with two ext_proc filters; \
+    turn off one of them for its route";
+const SAME_BILL: &str = "the previous request had the same `tollgate-bill`; make it a new UUID for \
+    each request, as in docs/ext-proc.md";
+
+/// The attribute that is present if another ext_proc filter has asked Tollgate.
+const EARLIER_DECISION: &str = "metadata.filter_metadata.tollgate.decision_id";
 
 /// A request that Envoy holds back.
 pub(super) struct Admission<'a> {
@@ -79,6 +86,12 @@ impl Admission<'_> {
         }
         if head::has_ext_authz_decision(&head) {
             return Err(processor.misconfigured(DECIDED_TWICE));
+        }
+        if head.attribute(EARLIER_DECISION).is_some() {
+            return Err(processor.misconfigured(TWO_PROCESSORS));
+        }
+        if call.info.bill.is_some_and(|bill| processor.service.repeats_bill(bill)) {
+            return Err(processor.misconfigured(SAME_BILL));
         }
         // Any other spelling would hide a header from lookups.
         if head.lines.iter().any(|(name, _)| name.bytes().any(|it| it.is_ascii_uppercase())) {

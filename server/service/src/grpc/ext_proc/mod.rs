@@ -16,11 +16,13 @@ mod stop;
 mod upload;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use h2::SendStream;
 use http::HeaderMap;
 use tollgate_auth::{Denial, reasons};
+use tollgate_core::bill::BillId;
 use tollgate_edge::BufferBudget;
 use tollgate_registry::Registry;
 use tollgate_runtime::boxed::out_of_line;
@@ -51,6 +53,8 @@ pub struct ExtProc {
     decider: Arc<Decider>,
     holder: Arc<Holder>,
     drain_timeout: Duration,
+    /// The hash of the latest request's bill ID.
+    latest_bill: Arc<AtomicU64>,
 }
 
 /// One core's processor.
@@ -79,7 +83,15 @@ impl ExtProc {
     ) -> Self {
         let authorize = AuthzService::new(Arc::clone(decider), Api::ExtProc);
         let authorize = authorize.with_registry(registry).with_full_delay();
-        Self { authorize, decider: Arc::clone(decider), holder, drain_timeout }
+        let latest_bill = Arc::default();
+        Self { authorize, decider: Arc::clone(decider), holder, drain_timeout, latest_bill }
+    }
+
+    /// Notes a request's bill, and returns whether the previous request had it too. The refund of
+    /// one would then refund both.
+    fn repeats_bill(&self, bill: BillId) -> bool {
+        let hash = bill.sender ^ bill.sequence;
+        self.latest_bill.swap(hash, Ordering::Relaxed) == hash
     }
 }
 

@@ -2,7 +2,7 @@
 
 /// Identifies a decision in the log and in responses to proxies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DecisionId(pub(super) u64);
+pub struct DecisionId(pub(crate) u64);
 
 impl std::fmt::Display for DecisionId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
