@@ -8,6 +8,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use crate::output_capture::CapturedLines;
 use crate::wait::{self, Probe};
@@ -92,7 +93,7 @@ impl Process {
         Ok(exit.filter(|_| self.stdout.ended() && self.stderr.ended()))
     }
 
-    /// Sends a signal; the process must still run.
+    /// Sends a signal; the process must still run. After [`Signal::Stop`], no thread of it runs.
     ///
     /// # Errors
     /// When it has ended, or the signal cannot be sent.
@@ -106,6 +107,12 @@ impl Process {
             .status()
             .context("cannot run sh")?;
         ensure!(status.success(), "kill -s {} {}: {status}", signal.name(), self.pid());
+        if signal == Signal::Stop {
+            // One thread takes the signal, and the others serve on until it has been scheduled.
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(Pid::from_child(&self.child)), options)
+                .with_context(|| format!("cannot wait for {} to stop", self.name))?;
+        }
         Ok(())
     }
 
@@ -217,6 +224,23 @@ mod tests {
         assert_eq!(process.wait_exit(TIMEOUT).await.unwrap().code(), Some(7));
         let refused = process.signal(Signal::Interrupt).unwrap_err().to_string();
         assert!(refused.contains("has ended"), "{refused}");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn stop_takes_effect_before_returning() {
+        // With the lowest priority, it takes a signal late on a busy machine.
+        let mut process = shell("exec nice -n 19 sh -c 'while :; do :; done'");
+        let path = format!("/proc/{}/status", process.pid());
+        for _ in 0..20 {
+            // The second signal finds it stopped, and must not wait forever.
+            for _ in 0..2 {
+                process.signal(Signal::Stop).unwrap();
+                let status = std::fs::read_to_string(&path).unwrap();
+                assert!(status.contains("State:\tT"), "{status}");
+            }
+            process.signal(Signal::Continue).unwrap();
+        }
     }
 
     #[tokio::test]
