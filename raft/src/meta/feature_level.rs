@@ -27,7 +27,9 @@
 /// | 17 | bills that a proxy can void; receipts that last for days |
 /// | 18 | undoing the debt of a small sliding window |
 /// | 19 | exact times for that debt |
-pub const LEVEL_MAX: u32 = 20;
+/// | 20 | receipts that have their bill's ID |
+/// | 21 | overflow; expiring credits; rollover; thresholds; bans; keys' labels and networks |
+pub const LEVEL_MAX: u32 = 21;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -100,3 +102,7 @@ pub const LEVEL_OF_EXACT_DEBT: u32 = 19;
 
 /// The first level at which a receipt can have its bill's ID, so that only one of them refunds.
 pub const LEVEL_OF_ONE_REFUND: u32 = 20;
+
+/// The first level at which limits overflow, roll over, ban and have their own thresholds, credits
+/// expire, and API keys have labels, networks and a last use.
+pub const LEVEL_OF_PLANS: u32 = 21;
