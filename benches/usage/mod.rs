@@ -5,6 +5,7 @@
 
 mod backup;
 mod fill;
+mod plans;
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -39,11 +40,18 @@ pub(crate) struct Arguments {
     /// Seconds of each reading of the latency.
     #[arg(long, default_value = "10", value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
+    /// Measure clients with ten expiring top-ups or ten values each instead.
+    #[arg(long)]
+    plans: bool,
 }
 
 pub(crate) async fn measure(arguments: &Arguments, report: &mut Report) -> anyhow::Result<()> {
     for &clients in &arguments.clients {
         eprintln!("a node with {clients} clients");
+        if arguments.plans {
+            plans::measure(clients, report).await?;
+            continue;
+        }
         let row = report.row("clients with a full history", &[("clients", &clients.to_string())]);
         let node = Tollgate::builder().workers(1).node("data_dir: data").sections(SECTIONS);
         let mut node = node.limits("honest.yaml", honest::LIMITS).start().await?;

@@ -170,12 +170,8 @@ pub enum Command {
     TopUp {
         /// The counter; its charge is ignored.
         op: Box<ChargeOp>,
-        /// The hash of the caller's ID. A counter applies each once.
-        id: u64,
-        /// The caller's ID.
-        name: Box<str>,
-        /// The change of the balance.
-        hits: i64,
+        /// The change; its time is ignored. A counter applies each ID once.
+        grant: crate::bucket::Grant,
     },
     /// Acknowledges notices, or redates or deletes durable counters. Returns [`Reply::Done`].
     UpdateAccounts {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::bucket::Outcome;
 use crate::charge::{Charge, HITS_MAX};
-use crate::limit::{Limit, Mode, Quota, SMALL_MAX};
+use crate::limit::{Limit, Mode, Overflow, Quota, SMALL_MAX};
 use crate::plan::{Item, Operation, Plan};
 
 /// Whether a request may pass.
@@ -101,7 +101,9 @@ impl<'a> Decision<'a> {
         let has_quotas = over && statuses.iter().any(|status| status.quota_mode);
         let is_binding = |operation: &Operation<'_>| {
             let LimitInfo { shadow, quota_mode, .. } = operation.into();
-            !(shadow || has_quotas && (quota_mode || modes.quota))
+            // The first outcome of a pair has the wait of both.
+            let is_second = operation.quota.overflow == Overflow::Second;
+            !(shadow || is_second || has_quotas && (quota_mode || modes.quota))
         };
         let binding = plan.operations.iter().zip(outcomes).filter(|(op, _)| is_binding(op));
         let wait = |(operation, outcome): (_, &Outcome)| match outcome.retry_after {
@@ -169,7 +171,7 @@ fn wait_after_spending(operation: &Operation<'_>, outcome: &Outcome) -> Option<D
     let Charge::Hits(hits) = operation.charge else { return None };
     // With leases, `remaining` is only the holder's slice.
     let is_binding = operation.limit.is_none_or(|it| !it.quota_mode && it.mode == Mode::Exact);
-    (is_binding && outcome.remaining < hits)
+    (is_binding && outcome.remaining < hits && !operation.quota.overflow.is_paired())
         .then(|| operation.quota.wait_for(hits, outcome.reset_after))
 }
 
@@ -177,8 +179,11 @@ fn wait_after_spending(operation: &Operation<'_>, outcome: &Outcome) -> Option<D
 fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
     let never_passes = |operation: &Operation<'_>, status: &Status<'_>| {
         let is_enforced = operation.limit.is_none_or(|limit| !limit.shadow);
-        if operation.quota.window.is_endless() {
-            // Credits have a wait only while others hold them.
+        if operation.quota.overflow == Overflow::Second {
+            return false;
+        }
+        if operation.quota.window.is_endless() || operation.quota.overflow == Overflow::First {
+            // Credits have a wait only while others hold them, and a pair only if it helps.
             return is_enforced && status.wait().is_zero();
         }
         is_enforced && operation.quota.is_exceeded_by(operation.charge)
@@ -293,8 +298,8 @@ fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Mode
     if quota.is_unlimited() && !over {
         return Status::unlimited();
     }
-    if let Some(outcome) = outcome.filter(|_| quota.window.is_endless()) {
-        // Callers see the balance after the latest top-up as the limit.
+    if let Some(outcome) = outcome.filter(|_| quota.has_balance()) {
+        // Callers see the balance after the latest top-up or rollover as the limit.
         quota.limit = outcome.after.saturating_add(outcome.remaining).min(HITS_MAX);
     }
     let reset_after = outcome

@@ -36,6 +36,12 @@ impl Key {
     pub const fn low(self) -> u64 {
         self.low
     }
+
+    /// The key of the same client's counter for the values beyond its limit's bound.
+    #[must_use]
+    pub const fn for_other_values(self) -> Self {
+        Self { low: 0, ..self }
+    }
 }
 
 /// Identifies a reservation to the caller that made it: 32 hexadecimal digits.

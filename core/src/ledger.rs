@@ -5,25 +5,30 @@
 
 mod admission;
 mod billing;
+mod charging;
+mod indirect;
 mod lapse;
+mod overflow;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use self::admission::{admit, update_hold};
 pub use self::billing::execute_billed;
+use self::charging::{charge, read_locked};
+pub(crate) use self::charging::{inspect, preview};
+use self::indirect::Resolved;
 pub use self::lapse::restore_admission;
 use crate::bill::Bill;
-use crate::bucket::{Bucket, Outcome};
+use crate::bucket::{Bucket, Outcome, TopUpError};
 use crate::command::{
-    AccountUpdate, Atomicity, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
+    AccountUpdate, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
 };
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation, ReservationKind, Reservations};
 use crate::store::{
-    self, HeldHits, Part, Preview, SettleError, SettleOutcome, Shard, Shards, StoreFullError,
-    TopUpError,
+    self, Part, Preview, SettleError, SettleOutcome, Shard, Shards, StoreFullError,
 };
 use crate::time::Now;
 
@@ -62,7 +67,10 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
     let now = state.now();
     match command {
         Command::Charge { charges, atomicity } => charge(state, charges, atomicity),
-        Command::Preview { charges, atomicity } => Ok(preview(state, charges, atomicity)),
+        Command::Preview { charges, atomicity } => {
+            let Preview { peeked, outcomes } = preview(state, charges, atomicity);
+            Ok(Reply::Previewed { peeked, outcomes })
+        }
         Command::RollBack { charges, charged_at } => {
             for_each_shard(state, charges, |shard, op| shard.roll_back(op, *charged_at, now))
         }
@@ -103,11 +111,11 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         Command::Reset { keys } => {
             Ok(Reply::Reset(keys.iter().map(|key| reset(state, *key)).collect()))
         }
-        Command::TopUp { op, id, name, hits } => {
+        Command::TopUp { op, grant } => {
             let mut shards = state.lock([op.key]);
-            match shards.shard(op.key).ok_or(StoreFullError)?.top_up(op, *id, name, *hits, now) {
+            match shards.shard(op.key).ok_or(StoreFullError)?.top_up(op, grant, now)? {
                 Ok(balance) => Ok(Reply::ToppedUp(balance)),
-                Err(TopUpError::Full) => Err(CommandError::Full),
+                Err(TopUpError::TooManyExpiries) => Err(CommandError::Full),
                 Err(TopUpError::Conflict) => Err(CommandError::Conflict),
             }
         }
@@ -136,43 +144,10 @@ pub fn sweep_reservations(state: &mut impl LedgerState, max: usize) -> usize {
     max
 }
 
-/// A copy of the bucket that a charge of `key` would use, and its held hits.
-pub(crate) fn inspect(state: &impl LedgerState, key: Key, quota: &Quota) -> (Bucket, HeldHits) {
-    let now = state.now();
-    let found = state.read(key, |shard| shard.inspect(key, quota, now));
-    found.unwrap_or_else(|| (Bucket::new(quota, now), HeldHits::NOTHING))
-}
-
 impl From<StoreFullError> for CommandError {
     fn from(_: StoreFullError) -> Self {
         Self::Full
     }
-}
-
-fn charge(
-    state: &mut impl LedgerState,
-    charges: &[ChargeOp],
-    atomicity: &Atomicity,
-) -> Result<Reply, CommandError> {
-    let now = state.now();
-    let mut shards = state.lock(charges.iter().map(|op| op.key));
-    if !matches!(atomicity, Atomicity::Independent) {
-        let passes = |outcomes: &[Outcome]| atomicity.keeps(charges, outcomes);
-        return Ok(Reply::Outcomes(store::charge_all_or_none(&mut shards, charges, now, passes)?));
-    }
-    let mut outcomes = Vec::with_capacity(charges.len());
-    for op in charges {
-        let shard = shards.shard(op.key).ok_or(StoreFullError)?;
-        outcomes.push(shard.charge(op, &[op.key], now)?);
-    }
-    Ok(Reply::Outcomes(outcomes))
-}
-
-fn preview(state: &impl LedgerState, charges: &[ChargeOp], atomicity: &Atomicity) -> Reply {
-    let inspect = |key, quota: &Quota| inspect(state, key, quota);
-    let passes = |outcomes: &[Outcome]| atomicity.keeps(charges, outcomes);
-    let Preview { peeked, outcomes } = store::preview(charges, state.now(), inspect, passes);
-    Reply::Previewed { peeked, outcomes }
 }
 
 fn for_each_shard(
@@ -195,12 +170,16 @@ fn hold(
 ) -> Result<Reply, CommandError> {
     let now = make_room(state, id, Reservation::holds_weight(holds, combiner))?;
     let hold = HoldKey { end: now.log.plus(hold_for.clamp(HOLD_MIN, HOLD_MAX)), id };
-    let passes = |outcomes: &[Outcome]| combiner.passes(holds, outcomes);
-    let keys = holds.iter().map(|hold| hold.op.key);
-    let outcomes = store::hold_all_or_none(&mut state.lock(keys), holds, hold, now, passes)?;
+    overflow::make_way(state, holds);
+    let mut shards = state.lock(holds.iter().map(|hold| hold.op.key));
+    let mut holds = Resolved::new(holds, now, &mut read_locked(&mut shards));
+    let passes = |outcomes: &[Outcome]| combiner.passes(&holds.ops, outcomes);
+    let mut outcomes = store::hold_all_or_none(&mut shards, &holds.ops, hold, now, passes)?;
+    drop(shards);
     let is_held = passes(&outcomes);
+    holds.report(&mut outcomes);
     if is_held {
-        let reservation = Reservation::from_holds(hold, holds, &outcomes, combiner.clone());
+        let reservation = Reservation::from_holds(hold, &holds.ops, &outcomes, combiner.clone());
         state.reservations().0.insert(reservation);
     }
     Ok(Reply::Held { id, outcomes, is_held })
@@ -333,6 +312,9 @@ pub(crate) fn expire(state: &mut impl LedgerState, id: ReservationId) {
     }
     if expired.kind == ReservationKind::Running {
         let now = state.now();
+        if overflow::has_pair(&expired.parts) {
+            overflow::divide(state, &mut expired, &[]);
+        }
         lapse::keep(state, &expired, Some(now));
         if admission::spend(state, &mut expired, Some(&[])).is_ok() {
             return;
@@ -383,3 +365,7 @@ mod debt_tests;
 mod fixtures;
 #[cfg(test)]
 mod lapse_tests;
+#[cfg(test)]
+mod overflow_tests;
+#[cfg(test)]
+mod values_tests;

@@ -9,9 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::label::{INLINE_LABEL, LABEL_BYTES_MAX, Label, is_unprintable};
+use crate::bucket::Outcome;
 use crate::descriptor::{Charge, Descriptor, Entry, INLINE_DOMAIN, Override, Request};
 use crate::key::{DomainTag, Key};
-use crate::limit::{Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, Quota, RuleMatch};
+use crate::limit::{
+    Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, OTHER_VALUE, Overflow, Quota, RuleMatch,
+    Thresholds,
+};
 
 /// One charge of one bucket.
 #[derive(Clone, Debug)]
@@ -35,6 +39,12 @@ pub struct Operation<'a> {
 }
 
 impl Operation<'_> {
+    /// The thresholds of its limit, unless they are the default.
+    #[inline]
+    pub fn thresholds(&self) -> Option<&Thresholds> {
+        self.limit?.thresholds.as_ref()
+    }
+
     /// Whether it counts in a named limit's counter.
     #[inline]
     pub fn is_named(&self) -> bool {
@@ -82,6 +92,8 @@ pub struct Plan<'a> {
     pub ignores_quota_mode: bool,
     /// One of its quotas [is billed](Quota::is_billed).
     pub is_billed: bool,
+    /// One of its quotas [is indirect](Quota::is_indirect).
+    pub is_indirect: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -116,6 +128,38 @@ impl<'a> Plan<'a> {
     #[inline]
     pub fn is_atomic(&self) -> bool {
         self.is_billed || self.domain.is_some_and(|domain| domain.options.atomic)
+    }
+
+    /// Pairs each descriptor that has a bit in `firsts` with the next one. False if their limits
+    /// cannot share a cost.
+    #[cold]
+    pub fn pair(&mut self, firsts: u32) -> bool {
+        self.is_indirect = true;
+        (0..u32::BITS as usize).filter(|at| firsts >> at & 1 == 1).all(|at| {
+            let Some([Item::Counted(one), Item::Counted(other)]) = self.items.get(at..at + 2)
+            else {
+                return false;
+            };
+            let Some([first, second]) = self.operations.get_mut(one.start..other.end) else {
+                return false;
+            };
+            let is_free = |it: &Operation<'_>| {
+                it.is_named() && !it.quota.is_concurrent() && !it.quota.overflow.is_paired()
+            };
+            // The first value chooses the Raft group.
+            let owners = [&*first, &*second].map(|it| it.label.entries.get(1).copied());
+            let can_pair = is_free(first) && is_free(second) && first.charge == second.charge;
+            (first.quota.overflow, second.quota.overflow) = (Overflow::First, Overflow::Second);
+            can_pair && owners[0].is_some() && owners[0] == owners[1]
+        })
+    }
+
+    /// Gives the operations of each pair the hits that the ledger has charged them.
+    #[cold]
+    pub fn divide_costs(&mut self, outcomes: &[Outcome]) {
+        for (at, operation) in self.operations.iter_mut().enumerate() {
+            operation.charge = Outcome::part_of(operation.charge, &operation.quota, at, outcomes);
+        }
     }
 
     /// Lets limits that have a `wait` queue the request, for at most `max`.
@@ -220,6 +264,9 @@ impl<'a> Plan<'a> {
                     (key, Label { named: Some(named), ..label }, None)
                 }
             };
+            self.is_indirect |= quota.values_max > 0;
+            let key =
+                if quota.values_max > 0 { key_of_value(set, label, &quota, key) } else { key };
             let (domain, limit) = (set.tag(limit), Some(limit));
             let operation =
                 Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
@@ -256,6 +303,23 @@ impl<'a> Plan<'a> {
             }
         }
         self.operations = retained;
+    }
+}
+
+/// The key of a limit that bounds the values of each client. Its high half is the client's.
+#[cold]
+fn key_of_value(set: &LimitSet, label: Label<'_>, quota: &Quota, key: Key) -> Key {
+    let entries: Vec<_> = match label.named {
+        Some(named) => named.entries(label.entries).collect(),
+        None => label.entries.to_vec(),
+    };
+    let mut client = set.named_key_hasher();
+    entries.iter().take(2).for_each(|entry| client.entry(*entry));
+    let key = Key::from_halves(client.finish(quota.shape(0)).high(), key.low());
+    if entries.get(2).is_some_and(|it| it.value == OTHER_VALUE) {
+        key.for_other_values()
+    } else {
+        key
     }
 }
 

@@ -45,6 +45,8 @@ pub struct LimitState<'a> {
     pub is_shadow: bool,
     /// Whether the limit denies only together with all other limits in quota mode.
     pub quota_mode: bool,
+    /// Whether another limit takes its hits, or gives it only those beyond its own.
+    pub is_spare: bool,
 }
 
 impl<'a> LimitState<'a> {
@@ -63,6 +65,7 @@ impl<'a> LimitState<'a> {
             is_over: status.code == Code::OverLimit,
             is_shadow: status.shadow,
             quota_mode: status.quota_mode,
+            is_spare: false,
         })
     }
 
@@ -180,7 +183,7 @@ fn tightest<'l, 'a>(limits: &'l [LimitState<'a>]) -> Option<&'l LimitState<'a>> 
     let loosest_quota = limits.iter().filter(|one| one.quota_mode).map(slack).max();
     limits.iter().min_by_key(|one| {
         let is_harmless = one.is_shadow || (one.quota_mode && Some(slack(one)) < loosest_quota);
-        (is_harmless, slack(one))
+        (is_harmless || one.is_spare, slack(one))
     })
 }
 

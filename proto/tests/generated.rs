@@ -35,7 +35,14 @@ const GENERATED: [&str; 6] = [
 const SHARED_BYTES: [&str; 1] = [".tollgate.peer.v1"];
 
 /// Large, rare fields, which would enlarge every call, slot and reply.
-const BOXED: [&str; 3] = ["Call.command.top_up", "Bucket.plain.account", "DurableCounter.account"];
+const BOXED: [&str; 6] = [
+    "ChargeOp.thresholds",
+    "Part.thresholds",
+    "Account.thresholds",
+    "Call.command.top_up",
+    "Bucket.plain.account",
+    "DurableCounter.account",
+];
 
 /// Every field of every message that nodes of two versions exchange or read from disk, one per
 /// line. Lines are added and never changed: an older node would read something else.

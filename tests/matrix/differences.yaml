@@ -32,6 +32,10 @@ features:
     title: several limits, of which a denial spends none
   - id: credits
     title: "[credits and usage history](../quotas.md)"
+  - id: overflow
+    title: "[`else`](../plans.md#beyond-the-allowance), which spends a second limit beyond the first"
+    except:
+      api: *skipped
   - id: spellings
     title: one counter for all [spellings](../counting.md#values-in-the-decision-api) of a value
   - id: conditions

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tollgate_core::descriptor::{HITS_MAX, Override};
+use tollgate_core::limit::Overflow;
 use tollgate_core::request_body::{BodyFault, REQUEST_SIZE_KEY};
 use tollgate_core::response::{ResponseSummary, Usage};
 
@@ -39,9 +40,10 @@ impl RouteLimit {
         self.hold.as_ref()?.cost.as_ref()
     }
 
-    /// The estimate of a request that holds `hits`, if the limit has a cost to settle.
+    /// The estimate of a request that holds `hits`, if the limit has a cost to settle. The first
+    /// limit of a pair has it for both.
     pub fn estimate(&self, hits: u64, input: &LimitInput<'_>) -> Option<Estimate> {
-        let cost = self.response_cost()?;
+        let cost = self.response_cost().filter(|_| self.overflow != Overflow::Second)?;
         let request = input.request;
         // An edge keeps the request's configuration, and sees its deadline pass.
         let is_envoy = !request.is_at_edge();
@@ -94,10 +96,11 @@ impl RouteLimit {
             false => (hits, !matches!(self.cost, Cost::Expression(_))),
         };
         // A guess above the caller's whole quota would deny every request. Credits have no
-        // such bound, because top-ups add to them.
+        // such bound, because top-ups add to them, and neither has an empty allowance of a pair.
         let own = self.override_for(input.identity);
         let quota = if let Some(Override::Tier(quota)) = own { Some(quota) } else { self.quota };
         let max = quota.filter(|it| is_default && !it.window.is_endless());
+        let max = max.filter(|it| it.limit > 0 || !self.overflow.is_paired());
         let max = max.map_or(HITS_MAX, |quota| quota.ceiling());
         Ok(hits.min(max).max(1))
     }

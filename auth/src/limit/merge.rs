@@ -60,9 +60,10 @@ pub(crate) fn merge_limits(
         if same.is_some_and(|(_, one)| one.includes(charge, own)) {
             continue;
         }
-        // Only the request's own route ends its holds.
+        // Only the request's own route ends its holds, or divides a cost.
+        let needs_route = |limit: &RouteLimit| limit.hold.is_some() || limit.overflow.is_paired();
         let is_held =
-            charge.limit.hold.is_some() || same.is_some_and(|(_, it)| it.limit.hold.is_some());
+            needs_route(charge.limit) || same.is_some_and(|(_, it)| needs_route(it.limit));
         let is_possible =
             surcharge != Surcharge::None && !is_held && (may_bill || !charge.limit.is_billed());
         match same {
@@ -93,6 +94,7 @@ impl<'a> Charge<'a> {
     /// Whether this charge is at least as strict as another of the same counter.
     fn includes(&self, other: &Charge<'_>, input: &LimitInput<'_>) -> bool {
         self.hits >= other.hits
+            && self.limit.overflow == other.limit.overflow
             && self.limit.response_cost() == other.limit.response_cost()
             && self.ceiling(input) <= other.ceiling(input)
     }

@@ -20,7 +20,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::limit::{NAMED_KEY, Quota};
+use tollgate_core::limit::{NAMED_KEY, Overflow, Quota};
 use tollgate_core::request_body::BodyFault;
 
 pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute};
@@ -65,6 +65,8 @@ pub struct RouteLimit {
     pub cost: Cost,
     /// Present if a request holds its hits until it ends.
     pub hold: Option<Arc<HoldSettings>>,
+    /// Its place in a pair of adjacent limits. The second has the conditions and the cost of the first.
+    pub overflow: Overflow,
     /// The longest time for which a request is queued.
     pub wait: Duration,
     /// Replaces the usual response to a request that is over the limit.
@@ -223,6 +225,7 @@ impl RouteLimit {
             route_when,
             cost,
             hold: earlier.hold.clone(),
+            overflow: earlier.overflow,
             ..self.clone()
         }
     }

@@ -58,7 +58,7 @@ impl RouteLimit {
 
     /// Whether both count in the same counters.
     pub fn has_counters_of(&self, other: &Self) -> bool {
-        let shape = |limit: &Self| limit.quota.map(|quota| quota.shape(0));
+        let shape = |limit: &Self| limit.quota.map(|it| (it.shape(0), it.values_max > 0));
         self.stored_name() == other.stored_name()
             && self.by.iter().map(|by| &by.0).eq(other.by.iter().map(|by| &by.0))
             && shape(self) == shape(other)

@@ -87,6 +87,7 @@ fn state(index: usize, status: &Status) -> Option<LimitState<'_>> {
         // The decision API does not say.
         is_shadow: false,
         quota_mode: status.quota_mode,
+        is_spare: false,
     })
 }
 

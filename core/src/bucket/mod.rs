@@ -17,8 +17,9 @@ mod token_bucket;
 use std::time::Duration;
 
 pub use account::{
-    Account, DAYS_MAX, GRANTS_MAX, Grant, Grants, History, Line, NOTICES_MAX, Notice,
-    OTHER_THRESHOLDS_MAX, Redating, Span, Terms, TopUpConflict, WINDOWS_MAX, WindowTotal,
+    Account, DAYS_MAX, EXPIRIES_MAX, Expiring, GRANTS_MAX, Grant, Grants, History, Line,
+    NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, Redating, Rollover, Span, Terms, TopUpError,
+    WINDOWS_MAX, WindowTotal,
 };
 pub(crate) use clock_step::ClockStep;
 use compact::PackedDuration;
@@ -30,7 +31,7 @@ pub use snapshot::{BucketSnapshot, InvalidBucketError, PenaltySnapshot, PlainSna
 pub use token_bucket::TokenBucket;
 
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Quota, Unit};
+use crate::limit::{Algorithm, Overflow, Quota, Unit};
 use crate::time::{Now, Wall};
 
 /// The result of one operation on a bucket.
@@ -52,13 +53,37 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// This outcome with fewer hits left, because the others are held. Credits count those in
-    /// `after`, so that it adds up to their limit with `remaining`.
+    /// The wait for what a running request holds. It may end at any moment.
+    pub const RUNNING_WAIT: Duration = Duration::from_secs(1);
+
+    /// This outcome with fewer hits left, because the others are held. A balance counts those in
+    /// `after`, so that it adds up to its limit with `remaining`.
     #[inline]
     pub(crate) const fn with_remaining(self, quota: &Quota, remaining: u64) -> Self {
         let held = self.remaining.saturating_sub(remaining);
-        let after = self.after.saturating_add(if quota.window.is_endless() { held } else { 0 });
+        let after = self.after.saturating_add(if quota.has_balance() { held } else { 0 });
         Self { after, remaining, ..self }
+    }
+
+    /// This outcome with exactly `hits` between `before` and `after`.
+    pub(crate) const fn with_taken(self, quota: &Quota, hits: u64) -> Self {
+        // The limit of a balance is derived from `after`.
+        if quota.has_balance() && !quota.is_unlimited() && self.after >= hits {
+            return Self { before: self.after - hits, ..self };
+        }
+        Self { after: self.before.saturating_add(hits), ..self }
+    }
+
+    /// The part of its cost that the charge at `at` has taken, if it is [one of a pair](Overflow).
+    pub fn part_of(cost: Charge, quota: &Quota, at: usize, outcomes: &[Self]) -> Charge {
+        let taken = |at: usize| outcomes.get(at).map_or(0, |it| it.after.saturating_sub(it.before));
+        match (cost, quota.overflow) {
+            (Charge::Hits(_), Overflow::First) => Charge::Hits(taken(at)),
+            (Charge::Hits(hits), Overflow::Second) => {
+                Charge::Hits(hits.saturating_sub(taken(at.wrapping_sub(1))))
+            }
+            _ => cost,
+        }
     }
 
     /// Time until the bucket has reset and its penalty, if any, has ended.
@@ -271,7 +296,7 @@ impl Bucket {
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Plain(plain) => plain.heap_bytes(),
-            Self::Penalised(penalised) => size_of::<PenaltyBucket>() + penalised.inner.heap_bytes(),
+            Self::Penalised(penalised) => penalty::ACCOUNTED_BYTES + penalised.inner.heap_bytes(),
             Self::Account(account) => account.bytes(),
         }
     }

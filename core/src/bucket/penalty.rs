@@ -20,8 +20,7 @@ const STEPS_MAX: u32 = 32;
 pub struct PenaltyBucket {
     /// Decides hits that are not early.
     pub inner: PlainBucket,
-    /// The algorithm's wait at the latest refusal, in nanoseconds. Replicas account for the size of
-    /// this struct, so it must not change.
+    /// The algorithm's wait at the latest refusal, in nanoseconds.
     base: u64,
     /// How often that was doubled.
     steps: u32,
@@ -33,7 +32,10 @@ pub struct PenaltyBucket {
     window: Window,
 }
 
-const _: () = assert!(size_of::<PenaltyBucket>() == 72);
+/// The size that replicas of all versions account for.
+pub(super) const ACCOUNTED_BYTES: usize = 72;
+
+const _: () = assert!(size_of::<PenaltyBucket>() <= ACCOUNTED_BYTES);
 
 impl PenaltyBucket {
     /// Wraps `inner` with no penalty yet.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::compact::{NUMBER_MAX, PackedDuration};
 use super::sliding_window::SlidingWindow;
 use super::{
-    Account, Bucket, Compact, DAYS_MAX, GRANTS_MAX, Grant, History, Kind, Line, NOTICES_MAX,
-    OTHER_THRESHOLDS_MAX, PenaltyBucket, PlainBucket,
+    Account, Bucket, Compact, DAYS_MAX, Expiring, GRANTS_MAX, Grant, History, Kind, Line,
+    NOTICES_MAX, OTHER_THRESHOLDS_MAX, PenaltyBucket, PlainBucket,
 };
 use crate::limit::Window;
 use crate::time::{LogTime, Wall, saturating_nanos};
@@ -157,11 +157,13 @@ impl PlainBucket {
 }
 
 fn is_valid(account: &Account) -> bool {
+    let grants = account.grants();
     account.notices.len() <= NOTICES_MAX
         && account.other_thresholds.len() <= OTHER_THRESHOLDS_MAX
-        && account.grants().len() <= GRANTS_MAX
-        && account.grants().iter().all(|grant| grant.name.len() <= Grant::NAME_BYTES_MAX)
+        && grants.len() <= GRANTS_MAX
+        && grants.iter().all(|grant| grant.name.len() <= Grant::NAME_BYTES_MAX)
         && account.hits_before_day.len() <= DAYS_MAX.into()
         && account.past_lines.as_deref().is_none_or(|past| Line::unpack(past).is_some())
+        && account.expiring.as_deref().is_none_or(|all| Expiring::unpack(all).is_some())
         && account.past.as_deref().is_none_or(|past| History::unpack(past).is_some())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Status;
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
-use crate::limit::Mode;
+use crate::limit::{Mode, Overflow};
 use crate::plan::{Item, Operation, Plan};
 
 /// Sets [`Status::is_held`]. A named limit has one operation for each descriptor.
@@ -14,7 +14,15 @@ pub(super) fn mark(plan: &Plan<'_>, outcomes: &[Outcome], statuses: &mut [Status
         if let Item::Counted(range) = item
             && let Some(outcome) = outcomes.get(range.start).filter(|outcome| outcome.over)
         {
-            status.is_held = plan.operations.get(range.start).is_some_and(|it| fits(it, outcome));
+            let is_held = |first: Option<&Outcome>| {
+                first.is_some_and(|it| it.retry_after == Some(Outcome::RUNNING_WAIT))
+            };
+            status.is_held =
+                plan.operations.get(range.start).is_some_and(|it| match it.quota.overflow {
+                    Overflow::None => fits(it, outcome),
+                    Overflow::First => is_held(Some(outcome)),
+                    Overflow::Second => is_held(outcomes.get(range.start.wrapping_sub(1))),
+                });
         }
     }
 }
@@ -26,8 +34,10 @@ fn fits(Operation { quota, charge, limit, .. }: &Operation<'_>, outcome: &Outcom
         // No time refills credits, so only a hold gives them a wait.
         return outcome.retry_after > Some(Duration::ZERO);
     }
+    let balance = outcome.after.saturating_add(outcome.remaining);
+    let capacity = if quota.has_balance() { balance } else { quota.burst() };
     // Penalties and leases also deny hits that fit.
-    outcome.before.saturating_add(hits) <= quota.burst()
+    outcome.before.saturating_add(hits) <= capacity
         && quota.limit > 0
         && quota.penalty_max.is_none()
         && limit.is_some_and(|limit| limit.mode == Mode::Exact)

@@ -41,6 +41,7 @@ impl Ledger {
             shadow: false,
             quota_mode: false,
             tier: None,
+            thresholds: None,
         };
         let shard = Shard::new(ShardBounds { keys_max: 1, bytes_max: 1 << 20 });
         Self { shard, op, mode: Mode::Leased }

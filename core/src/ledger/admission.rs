@@ -5,7 +5,8 @@
 
 use smallvec::SmallVec;
 
-use super::{LedgerState, lapse, make_room};
+use super::indirect::Resolved;
+use super::{LedgerState, lapse, make_room, overflow, read_locked};
 use crate::bucket::Outcome;
 use crate::command::{
     ChargeOp, Combiner, CommandError, FinalCost, HoldAction, HoldOp, HoldUpdate, Reply,
@@ -27,11 +28,18 @@ pub fn admit(
 ) -> Result<Reply, CommandError> {
     let hold = HoldKey { end: HoldKey::OPEN_END, id: id.in_groups(0) };
     let now = make_room(state, hold.id, holds.len())?;
+    overflow::make_way(state, charges);
     let keys = holds.iter().map(|hold| &hold.op).chain(charges).map(|op| op.key);
-    let (outcomes, is_held) =
-        store::admit_all_or_none(&mut state.lock(keys), holds, charges, hold, now)?;
+    let mut shards = state.lock(keys);
+    let mut holds = Resolved::new(holds, now, &mut read_locked(&mut shards));
+    let mut charges = Resolved::new(charges, now, &mut read_locked(&mut shards));
+    let (mut outcomes, is_held) =
+        store::admit_all_or_none(&mut shards, &holds.ops, &charges.ops, hold, now)?;
+    drop(shards);
+    holds.report(&mut outcomes);
+    charges.report(outcomes.get_mut(holds.ops.len()..).unwrap_or_default());
     if is_held {
-        let held = Reservation::from_holds(hold, holds, &outcomes, Combiner::default());
+        let held = Reservation::from_holds(hold, &holds.ops, &outcomes, Combiner::default());
         let (expiry, kind) = (now.log.plus(HOLD_TERM), ReservationKind::Admitted);
         insert(state, Reservation { expiry, kind, ..held });
     }
@@ -64,10 +72,16 @@ pub fn update_hold(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateR
         HoldAction::Settle(costs) => Some(&**costs),
         HoldAction::Cancel => None,
     };
-    record_end(state, &admission);
+    // Pairs take locks of their own, which must precede the record of the end.
+    let of_pairs = costs.filter(|_| overflow::has_pair(&admission.parts));
     if admission.is_lapsed() {
+        of_pairs.inspect(|costs| overflow::make_way_for_lapsed(state, &admission, costs));
+        record_end(state, &admission);
         return lapse::settle(state, admission, costs);
     }
+    let divided = of_pairs.map(|costs| overflow::divide(state, &mut admission, costs));
+    let costs = divided.as_deref().or(costs);
+    record_end(state, &admission);
     match spend(state, &mut admission, costs) {
         Ok(budgets) => UpdateResult::Applied(budgets),
         Err(_) => {

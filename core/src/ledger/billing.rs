@@ -77,8 +77,13 @@ fn billed(
     outcomes: &[Outcome],
     now: Now,
 ) -> impl Iterator<Item = (ChargeOp, Now)> {
-    let spent = charges.iter().zip(outcomes).filter(|(op, it)| op.quota.bills(it.over));
-    spent.map(move |(op, _)| (ChargeOp { text: Box::default(), tier: op.tier.clone(), ..*op }, now))
+    let spent =
+        charges.iter().zip(outcomes).enumerate().filter(|(_, (op, it))| op.quota.bills(it.over));
+    spent.map(move |(at, (op, _))| {
+        let (charge, tier) =
+            (Outcome::part_of(op.charge, &op.quota, at, outcomes), op.tier.clone());
+        (ChargeOp { charge, text: Box::default(), tier, thresholds: None, ..*op }, now)
+    })
 }
 
 fn charge_of(part: &Part) -> ChargeOp {
@@ -90,6 +95,7 @@ fn charge_of(part: &Part) -> ChargeOp {
         domain: part.domain,
         text: Box::default(),
         tier: part.tier.clone(),
+        thresholds: None,
         shadow: false,
         quota_mode: false,
     }

@@ -4,8 +4,8 @@
 //! takes back what was too much, and charges what is missing in the running window. So a closed
 //! total never rises, and no hit is on two invoices.
 
-use super::LedgerState;
 use super::admission::{estimate, final_cost, insert};
+use super::{LedgerState, overflow};
 use crate::bucket::Outcome;
 use crate::command::{FinalCost, UpdateResult};
 use crate::key::HoldKey;
@@ -16,7 +16,7 @@ use crate::time::Now;
 /// Continues an admission from a journal, which has only the durable counters, and no renewals.
 pub fn restore_admission(state: &mut impl LedgerState, mut admission: Reservation) {
     let (_, now) = state.reservations();
-    admission.parts.retain(|part| part.quota.is_durable());
+    admission.parts.retain(|part| part.quota.is_durable() || part.quota.overflow.is_paired());
     if !admission.is_lapsed() {
         admission.expiry = admission.expiry.clamp(now.log.plus(HOLD_TERM), now.log.plus(HOLD_MAX));
     }
@@ -36,7 +36,8 @@ pub(super) fn keep(state: &mut impl LedgerState, ended: &Reservation, charged_at
     if ended.kind == ReservationKind::Api {
         return;
     }
-    let budgets = ended.parts.iter().filter(|part| part.quota.keeps_books);
+    let budgets =
+        ended.parts.iter().filter(|it| it.quota.keeps_books || it.quota.overflow.is_paired());
     let unheld =
         |it: &Part| Part { is_held: false, quota: it.quota.with_overdraft(), ..it.clone() };
     let parts: Vec<_> = budgets.map(unheld).collect();
@@ -57,12 +58,17 @@ pub(super) fn settle(
     let ReservationKind::Lapsed { charged_at } = admission.kind else {
         return UpdateResult::Unknown;
     };
-    let correction = Correction { costs, charged_at, hold: admission.hold_key(), now: state.now() };
-    let mut shards = state.lock(Vec::from_iter(admission.parts.iter().map(|part| part.key)));
+    let (now, parts) = (state.now(), &admission.parts);
+    let mut shards = state.lock(Vec::from_iter(parts.iter().map(|part| part.key)));
+    let divided = (costs.filter(|_| overflow::has_pair(parts)))
+        .map(|costs| overflow::divide_lapsed(&mut shards, &admission, costs, now));
+    let costs = divided.as_deref().or(costs);
+    let correction = Correction { costs, charged_at, hold: admission.hold_key(), now };
     let mut budgets = Vec::new();
     admission.parts.retain(|part| {
         let budget = shards.shard(part.key).and_then(|shard| correction.apply(shard, part));
-        let is_waiting = budget.is_none();
+        // Half of a pair would take the whole cost. Only an evictable counter can lack room.
+        let is_waiting = budget.is_none() && !part.quota.overflow.is_paired();
         budgets.extend(budget);
         is_waiting
     });

@@ -5,9 +5,12 @@
 
 mod algorithm;
 mod calendar;
+mod excess;
 pub mod headers;
 mod mode;
+mod overflow;
 mod pattern;
+mod portion;
 mod quota;
 mod set;
 mod source;
@@ -20,9 +23,12 @@ use std::time::Duration;
 
 pub use algorithm::Algorithm;
 pub use calendar::{Calendar, Day, Period};
+pub use excess::Excess;
 pub use mode::Mode;
+pub use overflow::Overflow;
 pub use pattern::Pattern;
-pub use quota::{ColdStartMode, Excess, Quota, SMALL_MAX, Storage};
+pub use portion::{Portion, Thresholds};
+pub use quota::{ColdStartMode, Quota, SMALL_MAX, Storage};
 pub use set::{Domain, HeaderStyle, LimitSet, Options};
 pub use source::{AppliedQuota, QuotaNumbers, QuotaSource};
 pub use tree::{DuplicateKeyError, Node, RuleMatch, Rules, level};
@@ -61,6 +67,8 @@ pub struct Limit {
     pub is_hidden: bool,
     /// The boundaries of its windows, unless they have a fixed length.
     pub calendar: Option<Arc<dyn Calendar>>,
+    /// The thresholds that its durable counters report, unless they are the default.
+    pub thresholds: Option<Thresholds>,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
     /// Whether the limit's name in statistics depends on the request: see
@@ -75,6 +83,9 @@ pub const NAMED_DOMAIN: &str = "tollgate";
 
 /// The key of the entry that holds a named limit's name.
 pub const NAMED_KEY: &str = "limit";
+
+/// The value under which a limit counts those beyond its [`Quota::values_max`].
+pub const OTHER_VALUE: &str = "(other)";
 
 /// The named limit in whose buckets a rule counts: those of the descriptor `limit=NAME` followed by
 /// the entries of these keys, wherever the rule's own descriptor has them.
@@ -119,6 +130,7 @@ impl Limit {
             overdraft: false,
             is_hidden: false,
             calendar: None,
+            thresholds: None,
             named: None,
             has_dynamic_stats: false,
             id: 0,

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Algorithm, Alignment, Period, QuotaSource, Unit, Window};
+use super::{Algorithm, Alignment, Excess, Overflow, Period, Portion, QuotaSource, Unit, Window};
 use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
 use crate::time::Wall;
@@ -23,46 +23,6 @@ crate::named_enum! {
         /// The whole limit counts as spent at the ledger's start, so no window or bucket spanning
         /// the start exceeds the limit, whatever was admitted before.
         Spent = "spent",
-    }
-}
-
-/// The handling of hits beyond a quota: deny, queue, allow or record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Excess {
-    /// Excess hits are denied.
-    #[default]
-    Deny,
-    /// A token bucket goes into debt for hits that are due within this time, and their caller
-    /// waits until then: [`Quota::delay`].
-    Queue {
-        /// The longest delay, in milliseconds.
-        millis: u16,
-    },
-    /// Excess hits are allowed: the quota is unlimited, and only counts.
-    Allow,
-    /// Excess hits are denied but recorded, because their work is already done. Later hits are
-    /// denied until that debt is paid off.
-    Overdraw,
-    /// Excess hits are over but recorded, because a limit in shadow mode lets them pass. Unlike
-    /// debt, they are rolled back if another limit denies the request.
-    Record,
-}
-
-impl Excess {
-    /// Queues for at most `wait`, rounded down.
-    pub fn queue(wait: Duration) -> Self {
-        match u16::try_from(wait.as_millis()).unwrap_or(u16::MAX) {
-            0 => Self::Deny,
-            millis => Self::Queue { millis },
-        }
-    }
-
-    /// The longest delay.
-    pub const fn wait(self) -> Duration {
-        match self {
-            Self::Queue { millis } => Duration::from_millis(millis as u64),
-            Self::Deny | Self::Allow | Self::Overdraw | Self::Record => Duration::ZERO,
-        }
     }
 }
 
@@ -120,6 +80,13 @@ pub struct Quota {
     pub has_exact_debt: bool,
     /// The setting that supplied the numbers.
     pub source: QuotaSource,
+    /// The most unused hits that a durable counter takes into its next window.
+    pub rollover: Option<Portion>,
+    /// The values of its second key that get their own durable counter in a window; zero for any
+    /// number. The others count as [`OTHER_VALUE`](super::OTHER_VALUE).
+    pub values_max: u16,
+    /// Whether it shares the cost with a neighbouring charge.
+    pub overflow: Overflow,
 }
 
 impl Quota {
@@ -148,6 +115,9 @@ impl Quota {
             undoes_debt: true,
             has_exact_debt: true,
             source: QuotaSource::LIMIT,
+            rollover: None,
+            values_max: 0,
+            overflow: Overflow::None,
         }
     }
 
@@ -181,6 +151,23 @@ impl Quota {
         self.is_metered || self.window.is_endless()
     }
 
+    /// Whether a counter can have more than its limit, so that only an outcome shows how much.
+    #[inline]
+    pub const fn has_balance(&self) -> bool {
+        self.window.is_endless() || self.rollover.is_some()
+    }
+
+    /// Whether the ledger chooses the counter of a charge, or its hits.
+    #[inline]
+    pub const fn is_indirect(&self) -> bool {
+        self.overflow.is_paired() || self.values_max > 0
+    }
+
+    /// The [burst](Self::burst) after the largest rollover.
+    pub fn burst_max(&self) -> u64 {
+        self.burst().saturating_add(self.rollover.map_or(0, |cap| cap.of(self.limit)))
+    }
+
     /// Whether it depends on a calendar, or has durable counters.
     #[inline]
     pub const fn is_long_term(&self) -> bool {
@@ -197,10 +184,10 @@ impl Quota {
     /// The numbers of `other`, such as a tier's, with the calendar and the storage of this quota.
     #[inline]
     pub const fn with_numbers_of(self, other: Self) -> Self {
-        let Self {
-            window, period, storage, is_metered, notifies, keeps_old_days, keeps_books, ..
-        } = self;
-        Self { window, period, storage, is_metered, notifies, keeps_old_days, keeps_books, ..other }
+        let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = self;
+        let Self { keeps_books, rollover, values_max, overflow, .. } = self;
+        let other = Self { keeps_books, rollover, values_max, overflow, ..other };
+        Self { window, period, storage, is_metered, notifies, keeps_old_days, ..other }
     }
 
     /// The window that contains `at`. For credits, that is the month of their history.
@@ -360,7 +347,7 @@ impl Quota {
     pub fn is_exceeded_by(&self, charge: Charge) -> bool {
         match charge {
             Charge::Hits(_) if self.is_unlimited() => false,
-            Charge::Hits(hits) => self.limit == 0 || hits.max(1) > self.burst(),
+            Charge::Hits(hits) => self.limit == 0 || hits.max(1) > self.burst_max(),
             Charge::Refund(_) => false,
         }
     }

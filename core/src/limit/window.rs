@@ -6,8 +6,9 @@ use std::time::Duration;
 use super::Unit;
 use crate::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
 
-/// The length and the alignment of a window.
+/// The length and the alignment of a window. It has no padding, which keeps every quota small.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[repr(Rust, packed)]
 pub struct Window {
     unit: Unit,
     nanos: u64,

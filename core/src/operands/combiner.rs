@@ -54,6 +54,18 @@ impl AsRef<ChargeOp> for HoldOp {
     }
 }
 
+impl AsMut<ChargeOp> for ChargeOp {
+    fn as_mut(&mut self) -> &mut ChargeOp {
+        self
+    }
+}
+
+impl AsMut<ChargeOp> for HoldOp {
+    fn as_mut(&mut self) -> &mut ChargeOp {
+        &mut self.op
+    }
+}
+
 impl<'a> From<&'a ChargeOp> for LimitInfo<'a> {
     fn from(op: &'a ChargeOp) -> Self {
         let ChargeOp { quota, shadow, quota_mode, .. } = op;

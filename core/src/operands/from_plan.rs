@@ -60,6 +60,7 @@ impl Operation<'_> {
             domain: self.domain,
             text: self.label.to_text(),
             tier: self.tier.clone(),
+            thresholds: self.thresholds().cloned(),
             shadow: self.limit.is_some_and(|limit| limit.shadow),
             quota_mode: self.limit.is_some_and(|limit| limit.quota_mode),
         }

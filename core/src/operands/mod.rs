@@ -6,17 +6,18 @@
 mod combiner;
 mod from_plan;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::combiner::all_allow;
 pub use self::from_plan::slot_of_label;
-use crate::bucket::Redating;
+use crate::bucket::{Outcome, Redating};
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, HashSlot, Key, ReservationId};
 use crate::lease::Renewal;
-use crate::limit::{Mode, Quota};
+use crate::limit::{Mode, Quota, Thresholds};
 use crate::time::Wall;
 
 /// One charge of one bucket.
@@ -36,10 +37,23 @@ pub struct ChargeOp {
     pub text: Box<str>,
     /// The caller's tier, for a metered counter.
     pub tier: Option<Arc<str>>,
+    /// The limit's own thresholds, for a durable counter.
+    pub thresholds: Option<Thresholds>,
     /// The limit's mode: see [`Limit::shadow`](crate::limit::Limit::shadow).
     pub shadow: bool,
     /// The limit's mode: see [`Limit::quota_mode`](crate::limit::Limit::quota_mode).
     pub quota_mode: bool,
+}
+
+impl ChargeOp {
+    /// The charges as they were made, with the cost of each pair divided as in `outcomes`.
+    pub fn as_charged<'a>(charges: &'a [Self], outcomes: &[Outcome]) -> Cow<'a, [Self]> {
+        let mut all = Cow::Borrowed(charges);
+        for (at, op) in charges.iter().enumerate().filter(|(_, op)| op.quota.overflow.is_paired()) {
+            all.to_mut()[at].charge = Outcome::part_of(op.charge, &op.quota, at, outcomes);
+        }
+        all
+    }
 }
 
 /// A charge that is held until its cost is known.

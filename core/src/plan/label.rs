@@ -3,7 +3,7 @@
 use arrayvec::ArrayString;
 
 use crate::descriptor::Entry;
-use crate::limit::{NAMED_DOMAIN, NamedLimitRef};
+use crate::limit::{NAMED_DOMAIN, NamedLimitRef, OTHER_VALUE};
 
 /// Maximum length of a stored label, in bytes, without the client that follows an incomplete one.
 pub const LABEL_BYTES_MAX: usize = 256;
@@ -80,6 +80,18 @@ impl<'a> Label<'a> {
             Some(value) => Some(Entry { key: "client", value }),
             None => Self::parse_start(text)?.1.get(1).copied().filter(|it| it.key == "client"),
         }
+    }
+
+    /// The label of a named limit's counter by two keys, with [`OTHER_VALUE`] as the second value;
+    /// `None` if the first value is incomplete.
+    pub fn with_other_value(text: &'a str) -> Option<Box<str>> {
+        let (at, _) = without_client(text).match_indices(VALUE).nth(2)?;
+        let other = format!("{}{OTHER_VALUE}", &text[..=at]);
+        // A client that contains separators must not read as another.
+        let first = Label::parse(&other)?.1.get(1).copied();
+        let kept = text.get(LABEL_BYTES_MAX..).and_then(|_| Self::kept_client(text));
+        (other.len() < LABEL_BYTES_MAX && kept.is_none_or(|it| Some(it) == first))
+            .then(|| other.into())
     }
 
     /// The text of [`Self::to_text`] without a kept client, and without an allocation.

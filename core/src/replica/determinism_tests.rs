@@ -204,16 +204,18 @@ fn batch_reply_size_is_bounded() {
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn accounted_sizes_match_released_versions() {
-    use crate::bucket::{Bucket, PenaltyBucket, SlidingWindow};
+    use crate::bucket::{Account, Bucket, SlidingWindow};
 
+    let penalised = Bucket::new(&super::fixtures::quota(4), at(0));
     let sizes = [
         size_of::<CallResult>(),
         size_of::<Option<(Bucket, Box<str>)>>(),
         size_of::<Option<crate::lease::Grant>>(),
-        size_of::<PenaltyBucket>(),
+        penalised.heap_bytes(),
         size_of::<SlidingWindow>(),
+        size_of::<Account>(),
     ];
-    assert_eq!(sizes, [80, 32, 88, 72, 48]);
+    assert_eq!(sizes, [80, 32, 88, 72, 48, 288]);
     let calls =
         vec![hit(0, 1), hold(1, 3, 1, Duration::ZERO), call(Command::Release { id: id(1) })];
     let weights: Vec<_> = bounded().apply(&batch(0, calls)).iter().map(weight).collect();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::{Batch, CallResult, Replica, Session, SessionSnapshot, SnapshotHead, Totals};
+use crate::bucket::Grant;
 use crate::command::{
     AccountAction, AccountUpdate, Atomicity, Call, ChargeOp, Combiner, Command, FinalCost,
     GroupBounds, HoldAction, HoldOp, HoldUpdate, Idempotency, Reply,
@@ -82,6 +83,7 @@ pub(crate) fn charge_op(limit: u64, charge: Charge) -> ChargeOp {
         shadow: limit == 5,
         quota_mode: limit == 6,
         tier: None,
+        thresholds: None,
     }
 }
 
@@ -252,7 +254,10 @@ fn durable_command() -> impl Strategy<Value = Command> {
     });
     (op, charges(), 0..4_u64, -3..9_i64).prop_map(|(op, mut charges, id, hits)| match id {
         0 if op.quota.window.is_endless() => {
-            Command::TopUp { op: Box::new(op), id: hits as u64 % 3, name: "a".into(), hits }
+            let expires = (hits % 2 == 1).then(|| at(hits.unsigned_abs() * 1_000_000_000).epoch);
+            let grant =
+                Grant { id: hits as u64 % 3, name: "a".into(), hits, expires, ..Grant::default() };
+            Command::TopUp { op: Box::new(op), grant }
         }
         0 => Command::UpdateAccounts {
             updates: vec![AccountUpdate { key: op.key, action: AccountAction::Delete }],

@@ -36,12 +36,12 @@ use self::sessions::Sessions;
 use self::state::State;
 use crate::bill::Bills;
 use crate::bucket::Bucket;
-use crate::command::{Call, Command, CommandError, GroupBounds};
+use crate::command::{Atomicity, Call, ChargeOp, Command, CommandError, GroupBounds};
 use crate::key::{DomainTag, HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 pub use crate::reservation::PARTITIONS as RESERVATION_PARTS;
 use crate::reservation::Reservation;
-use crate::store::{HeldHits, Leases, Shard, Slot, Stats, Weights};
+use crate::store::{HeldHits, Leases, Preview, Shard, Slot, Stats, Weights};
 use crate::time::Now;
 
 /// Calls that were proposed together.
@@ -257,6 +257,11 @@ impl Replica {
     /// of it.
     pub fn inspect(&self, key: Key, quota: &Quota) -> (Bucket, HeldHits) {
         crate::ledger::inspect(&self.state, key, quota)
+    }
+
+    /// A dry run of independent charges at the latest time.
+    pub fn preview(&self, charges: &[ChargeOp]) -> Preview {
+        crate::ledger::preview(&self.state, charges, &Atomicity::Independent)
     }
 
     /// The held hits of `key` at the latest time.

@@ -145,6 +145,7 @@ fn part(hold: &HoldOp, outcome: &Outcome, modes: Modes) -> Part {
         domain,
         text: hold.op.text.clone(),
         tier: hold.op.tier.clone(),
+        thresholds: hold.op.thresholds.clone(),
         cost: match hold.is_fixed {
             _ if quota.is_concurrent() => Cost::Fixed(0),
             true => Cost::Fixed(hits),

@@ -28,6 +28,7 @@ fn reservation(id: ReservationId, expiry: u64, parts: usize) -> Reservation {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     };
     Reservation {
         kind: crate::reservation::ReservationKind::Api,

@@ -6,7 +6,7 @@ use super::holds::HeldHits;
 use crate::bucket::{Bucket, Outcome};
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, Key};
-use crate::limit::Quota;
+use crate::limit::{Quota, Thresholds};
 use crate::operands::{ChargeOp, HoldOp};
 use crate::plan::{Label, Operation};
 use crate::time::Now;
@@ -27,6 +27,8 @@ pub struct ChargeRequest<'a> {
     pub text: KeyText<'a>,
     /// The caller's tier, for a metered counter.
     pub tier: Option<&'a Arc<str>>,
+    /// The limit's own thresholds, for a durable counter.
+    pub thresholds: Option<&'a Thresholds>,
 }
 
 /// A key's label: rendered when the bucket is created, or in advance.
@@ -58,6 +60,7 @@ impl<'a> From<&'a Operation<'_>> for ChargeRequest<'a> {
             domain: *domain,
             text: KeyText::Label(label),
             tier: operation.tier.as_ref(),
+            thresholds: operation.thresholds(),
         }
     }
 }
@@ -72,6 +75,7 @@ impl<'a> From<&'a ChargeOp> for ChargeRequest<'a> {
             domain: *domain,
             text: KeyText::Rendered(text),
             tier: op.tier.as_ref(),
+            thresholds: op.thresholds.as_ref(),
         }
     }
 }

@@ -8,7 +8,7 @@ use super::charge_request::{ChargeRequest, apply};
 use super::holds::HeldHits;
 use super::settle::Part;
 use super::shard::{Shard, StoreFullError};
-use crate::bucket::{Account, Bucket, Outcome, Terms};
+use crate::bucket::{Account, Bucket, Grant, Outcome, Terms, TopUpError};
 use crate::descriptor::Charge;
 use crate::key::Key;
 use crate::limit::Storage;
@@ -22,15 +22,6 @@ pub struct Balance {
     pub hits: i64,
     /// Whether an earlier top-up had the same ID, so that this one changed nothing.
     pub is_repeated: bool,
-}
-
-/// Why a top-up was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TopUpError {
-    /// The accounts are at their bound.
-    Full,
-    /// The ID was used for another number of hits.
-    Conflict,
 }
 
 impl Shard {
@@ -54,6 +45,10 @@ impl Shard {
         now: Now,
     ) -> Result<Outcome, StoreFullError> {
         let mut counter = self.copy_account(request, now);
+        // A peek or a refund may not know the limit.
+        if let (Some(account), Charge::Hits(1..)) = (counter.bucket.account_mut(), request.charge) {
+            account.use_thresholds(request.thresholds);
+        }
         let outcome = apply(request, held, &mut counter.bucket, now);
         if let Some(account) = counter.bucket.account_mut() {
             if let Charge::Hits(hits @ 1..) = request.charge
@@ -96,23 +91,24 @@ impl Shard {
         });
     }
 
-    /// Adds `hits` to the credits of `op`, once for each `id`.
+    /// Adds a grant to the credits of `op`, once for each ID.
     pub(crate) fn top_up(
         &mut self,
         op: &ChargeOp,
-        id: u64,
-        name: &str,
-        hits: i64,
+        grant: &Grant,
         now: Now,
-    ) -> Result<Balance, TopUpError> {
+    ) -> Result<Result<Balance, TopUpError>, StoreFullError> {
         let (now, request) = (self.advance_clock(now), &op.into());
         let mut counter = self.copy_account(request, now);
-        let Bucket::Account(account) = &mut counter.bucket else { return Err(TopUpError::Full) };
-        let is_new =
-            account.top_up(&op.quota, id, name, hits, now).map_err(|_| TopUpError::Conflict)?;
-        let hits = account.balance(op.quota.limit);
-        self.store_account(request, counter).map_err(|_| TopUpError::Full)?;
-        Ok(Balance { hits, is_repeated: !is_new })
+        let account = counter.bucket.account_mut().ok_or(StoreFullError)?;
+        account.use_thresholds(op.thresholds.as_ref());
+        let balance = account
+            .top_up(&op.quota, grant, now)
+            .map(|is_new| Balance { hits: account.balance(op.quota.limit), is_repeated: !is_new });
+        if balance.is_ok() {
+            self.store_account(request, counter)?;
+        }
+        Ok(balance)
     }
 
     /// Acknowledges a notice, or redates or deletes a counter.

@@ -28,6 +28,7 @@ fn charge_op(limit: u32, counter: u64, hits: u64) -> ChargeOp {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     }
 }
 

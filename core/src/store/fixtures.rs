@@ -164,5 +164,6 @@ pub(super) fn part(operation: &Operation<'_>) -> Part {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     }
 }

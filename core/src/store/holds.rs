@@ -9,6 +9,7 @@
 //! shard without any pays one branch.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::bucket::{Bucket, Outcome};
@@ -20,9 +21,6 @@ use crate::time::{LogTime, Now};
 /// Holds that a [`HeldHits`] tracks individually. A wait for more of them is rounded up to the last
 /// expiry.
 const TRACKED_MAX: usize = 8;
-
-/// The wait for what a running request holds. It may end at any moment.
-const RUNNING_WAIT: Duration = Duration::from_secs(1);
 
 /// The holds of one shard.
 #[derive(Clone, Debug, Default)]
@@ -76,6 +74,11 @@ impl Holds {
     /// The hits of `key` that a reservation holds.
     pub(super) fn get(&self, key: Key, hold: HoldKey) -> Option<u64> {
         self.by_key.get(&key)?.by_expiry.get(&hold).copied()
+    }
+
+    /// The keys of this range that have holds.
+    pub(super) fn keys_in(&self, range: RangeInclusive<Key>) -> impl Iterator<Item = Key> {
+        self.by_key.range(range).map(|(key, _)| *key)
     }
 
     /// The holds of `key`, by expiry.
@@ -240,7 +243,7 @@ impl HeldHits {
             after,
             remaining: quota.limit.saturating_sub(after),
             reset_after: Duration::ZERO,
-            retry_after: over.then_some(RUNNING_WAIT),
+            retry_after: over.then_some(Outcome::RUNNING_WAIT),
         }
     }
 
@@ -298,7 +301,8 @@ impl HeldHits {
                 self.time_to_drop(unheld.remaining, now)
             };
         }
-        let burst = quota.burst();
+        let balance = unheld.after.saturating_add(unheld.remaining);
+        let burst = if quota.rollover.is_some() { balance } else { quota.burst() };
         if hits > burst || quota.limit == 0 {
             return unheld.retry_after.unwrap_or_default();
         }
@@ -321,7 +325,7 @@ impl HeldHits {
     /// Time until the held total may have dropped to the given amount.
     fn time_to_drop(&self, spare: u64, now: Now) -> Duration {
         match self.drops_to_at(spare) {
-            HoldKey::OPEN_END => RUNNING_WAIT,
+            HoldKey::OPEN_END => Outcome::RUNNING_WAIT,
             at => at.since(now.log),
         }
     }

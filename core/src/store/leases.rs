@@ -243,6 +243,7 @@ impl Shard {
             domain,
             text,
             tier: None,
+            thresholds: None,
         };
         match self.charge_with(&request, &[key], None, now) {
             Ok(outcome) if outcome.over => {

@@ -31,6 +31,7 @@ mod snapshot;
 mod stats;
 mod text_arena;
 mod trim;
+mod values;
 mod weights;
 
 pub use accounts::{ACCOUNTS_PER_SWEEP, Accounts, DurableCounter};
@@ -39,7 +40,6 @@ pub(crate) use atomic::{admit_all_or_none, release_holds};
 pub use charge_request::{ChargeRequest, KeyText};
 pub use cold_start::{ColdStart, SlotOrigin};
 pub use durable::Balance;
-pub(crate) use durable::TopUpError;
 pub use holds::HeldHits;
 pub use key_range::KeyRange;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};

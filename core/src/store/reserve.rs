@@ -100,7 +100,7 @@ impl Shard {
 
     /// Releases what a reservation holds of `key`.
     #[inline]
-    pub(super) fn remove_hold(&mut self, key: Key, hold: HoldKey) -> Option<u64> {
+    pub(crate) fn remove_hold(&mut self, key: Key, hold: HoldKey) -> Option<u64> {
         self.holds.remove(key, hold)
     }
 

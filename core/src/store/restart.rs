@@ -77,8 +77,15 @@ fn copy_slots(
             shard.remove(at);
         }
         let (key, charge) = (slot.key, Charge::Hits(0));
-        let request =
-            ChargeRequest { key, quota, charge, domain, text: KeyText::Rendered(text), tier: None };
+        let request = ChargeRequest {
+            key,
+            quota,
+            charge,
+            domain,
+            text: KeyText::Rendered(text),
+            tier: None,
+            thresholds: None,
+        };
         let bytes = OVERHEAD_BYTES + text.len() + slot.bucket.heap_bytes();
         shard.extend_cold_start(Some(saved.cold_start.counts_until));
         let stored = shard.make_room(&Demand::new(&request, 1, bytes, &[]), now).and_then(|()| {

@@ -50,7 +50,7 @@ impl Shard {
         charged_at: Now,
         now: Now,
     ) {
-        let request = request.into();
+        let request = self.as_counted(request.into(), charged_at);
         let is_cleared = self.clearings.latest(request.key) >= Some(charged_at.log);
         self.give_back(&request, is_cleared, now, |bucket, hits, now| {
             bucket.undo(request.quota, hits, before, charged_at, now);
@@ -65,11 +65,21 @@ impl Shard {
         charged_at: Now,
         now: Now,
     ) {
-        let request = request.into();
+        let request = self.as_counted(request.into(), charged_at);
         let is_cleared = self.last_refund >= Some(charged_at.log);
         self.give_back(&request, is_cleared, now, |bucket, hits, now| {
             bucket.roll_back(request.quota, hits, charged_at, now);
         });
+    }
+
+    /// An earlier charge with the key that the ledger chose for it.
+    fn as_counted<'a>(&self, request: ChargeRequest<'a>, charged_at: Now) -> ChargeRequest<'a> {
+        let ChargeRequest { key, quota, charge: Charge::Hits(hits), .. } = request else {
+            return request;
+        };
+        let is_other = quota.values_max > 0
+            && self.is_other_value(key, quota, Charge::Refund(hits), charged_at.epoch, &[]);
+        ChargeRequest { key: if is_other { key.for_other_values() } else { key }, ..request }
     }
 
     /// A durable counter knows itself whether it was cleared.

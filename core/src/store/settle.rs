@@ -9,7 +9,7 @@ use super::shard::{Shard, StoreFullError};
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
 use crate::key::{DomainTag, HoldKey, Key};
-use crate::limit::Quota;
+use crate::limit::{Quota, Thresholds};
 use crate::time::Now;
 
 /// A reservation's final cost in one bucket.
@@ -35,6 +35,8 @@ pub struct Part {
     pub text: Box<str>,
     /// The caller's tier, for a metered counter.
     pub tier: Option<Arc<str>>,
+    /// The limit's own thresholds, for a durable counter.
+    pub thresholds: Option<Thresholds>,
     /// The reservation's cost in this bucket.
     pub cost: Cost,
     /// Whether the part has a hold; false if it was over or requested no hits.
@@ -53,8 +55,9 @@ impl Part {
     /// A charge of its bucket.
     pub(crate) fn request(&self, hits: u64) -> ChargeRequest<'_> {
         let (text, tier) = (KeyText::Rendered(&self.text), self.tier.as_ref());
-        let charge = Charge::Hits(hits);
-        ChargeRequest { key: self.key, quota: &self.quota, charge, domain: self.domain, text, tier }
+        let (charge, thresholds) = (Charge::Hits(hits), self.thresholds.as_ref());
+        let Self { key, quota, domain, .. } = self;
+        ChargeRequest { key: *key, quota, charge, domain: *domain, text, tier, thresholds }
     }
 }
 
@@ -118,7 +121,9 @@ pub fn settle(
         let current = shard_for(shards, part.key)?.peek(part.key, &part.quota, now);
         let Outcome { before, after, .. } = outcome;
         let over = is_short(part, spent);
-        results.push(Outcome { over, before, after, retry_after: None, ..current });
+        let outcome = Outcome { over, before, after, retry_after: None, ..current };
+        let is_exact = part.quota.overflow.is_paired() || part.quota.rollover.is_some();
+        results.push(if is_exact { outcome.with_taken(&part.quota, spent) } else { outcome });
     }
     Ok(SettleOutcome { charged, uncharged: hits - charged, outcomes: results })
 }

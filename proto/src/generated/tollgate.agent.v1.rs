@@ -52,6 +52,10 @@ pub struct DecideRequest {
     /// The bill of the fixed costs, which its sender voids unless it gets a decision.
     #[prost(message, optional, tag = "17")]
     pub bill: ::core::option::Option<super::super::log::v1::BillTag>,
+    /// One bit for each of a route's descriptors whose excess goes to the next one. The domain is then
+    /// empty, so that an earlier node refuses the request instead of charging both.
+    #[prost(uint32, tag = "18")]
+    pub overflowing_descriptors: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {

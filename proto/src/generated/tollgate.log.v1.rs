@@ -182,6 +182,15 @@ pub struct ChargeOp {
     /// The caller's tier, for a metered counter. Requires feature level 16.
     #[prost(string, optional, tag = "11")]
     pub tier: ::core::option::Option<::prost::alloc::string::String>,
+    /// The limit's own thresholds. Requires feature level 21.
+    #[prost(message, optional, boxed, tag = "40")]
+    pub thresholds: ::core::option::Option<::prost::alloc::boxed::Box<Thresholds>>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Thresholds {
+    /// Each is the hits that remain; or with the highest bit set, the percentage that is used.
+    #[prost(uint64, repeated, tag = "1")]
+    pub portions: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
@@ -238,6 +247,9 @@ pub struct Quota {
     /// Requires feature level 19.
     #[prost(bool, tag = "18")]
     pub has_exact_debt: bool,
+    /// Requires feature level 21.
+    #[prost(enumeration = "Overflow", tag = "40")]
+    pub overflow: i32,
 }
 /// The part of a quota that calendar windows, credits and metering add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -267,6 +279,13 @@ pub struct LongTerm {
     /// If true, daily totals expire by their number instead of their date. Requires feature level 14.
     #[prost(bool, tag = "10")]
     pub keeps_old_days: bool,
+    /// The most unused hits that roll over; or with the highest bit set, their percentage of the quota.
+    /// Requires feature level 21.
+    #[prost(uint64, tag = "11")]
+    pub rollover: u64,
+    /// The values of the second key that get their own counter. Requires feature level 21.
+    #[prost(uint32, tag = "12")]
+    pub values_max: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -448,6 +467,9 @@ pub struct TopUp {
     /// The text of which `id` is the hash. Ignored below feature level 16.
     #[prost(string, tag = "4")]
     pub name: ::prost::alloc::string::String,
+    /// When the unspent credits expire. Requires feature level 21.
+    #[prost(fixed64, optional, tag = "5")]
+    pub expires: ::core::option::Option<u64>,
 }
 /// Requires feature level 11.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -677,6 +699,8 @@ pub struct Part {
     pub quota_mode: bool,
     #[prost(string, optional, tag = "12")]
     pub tier: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, boxed, tag = "40")]
+    pub thresholds: ::core::option::Option<::prost::alloc::boxed::Box<Thresholds>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reservation {
@@ -802,6 +826,7 @@ pub struct Account {
     pub is_endless: bool,
     #[prost(bool, tag = "5")]
     pub notifies: bool,
+    /// The highest threshold that was noted, in percent. With `thresholds`, a bit for each.
     #[prost(uint32, tag = "6")]
     pub threshold: u32,
     #[prost(sint64, tag = "7")]
@@ -865,6 +890,28 @@ pub struct Account {
     /// The value of `hits` after the latest one that a starting balance has paid.
     #[prost(uint64, tag = "31")]
     pub start_paid_until: u64,
+    /// The fields below require feature level 21.
+    #[prost(message, optional, boxed, tag = "32")]
+    pub thresholds: ::core::option::Option<::prost::alloc::boxed::Box<Thresholds>>,
+    #[prost(message, optional, tag = "33")]
+    pub rollover: ::core::option::Option<Rollover>,
+    /// Varints: the credits that expire, and which of them have paid the latest hits.
+    #[prost(bytes = "vec", tag = "34")]
+    pub expiring: ::prost::alloc::vec::Vec<u8>,
+    /// Zero for lasting credits, and without those of the first top-ups that have none.
+    #[prost(fixed64, repeated, tag = "35")]
+    pub top_up_expiries: ::prost::alloc::vec::Vec<u64>,
+}
+/// What a counter has brought into its running window.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rollover {
+    #[prost(sint64, tag = "1")]
+    pub unused: i64,
+    #[prost(uint64, tag = "2")]
+    pub cap: u64,
+    /// The start of the window that has left the hits.
+    #[prost(fixed64, tag = "3")]
+    pub from: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowTotal {
@@ -889,6 +936,9 @@ pub struct Notice {
     pub window: ::core::option::Option<WindowTotal>,
     #[prost(uint64, optional, tag = "4")]
     pub quota: ::core::option::Option<u64>,
+    /// In place of `threshold`: the hits that remain. Requires feature level 21.
+    #[prost(uint64, tag = "5")]
+    pub threshold_hits: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FixedWindow {
@@ -941,6 +991,36 @@ pub struct Penalty {
     pub last_limit: ::core::option::Option<u32>,
     #[prost(uint64, tag = "7")]
     pub last_limit_64: u64,
+}
+/// Two adjacent charges can share their cost: the second takes what the first has no room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Overflow {
+    None = 0,
+    First = 1,
+    Second = 2,
+}
+impl Overflow {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::None => "OVERFLOW_NONE",
+            Self::First => "OVERFLOW_FIRST",
+            Self::Second => "OVERFLOW_SECOND",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OVERFLOW_NONE" => Some(Self::None),
+            "OVERFLOW_FIRST" => Some(Self::First),
+            "OVERFLOW_SECOND" => Some(Self::Second),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -6,18 +6,20 @@ use prost::Message as _;
 use tollgate_core::bill::Bill;
 use tollgate_core::bucket::{
     Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, Notice,
-    PlainSnapshot, Redating, WindowTotal,
+    PlainSnapshot, Redating, Rollover, WindowTotal,
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Day, QuotaSource};
+use tollgate_core::limit::{Day, Portion, QuotaSource};
 use tollgate_core::reservation::{Reservation, ReservationId};
 use tollgate_core::store::DurableCounter;
 use tollgate_core::time::{LogTime, Wall};
 
 use super::error::MalformedError;
 use super::generated as wire;
-use super::primitives::{read_text, required};
+use super::primitives::{
+    narrow, read_portion, read_text, read_thresholds, required, write_thresholds,
+};
 use wire::account_update::Action;
 
 /// A journal's record of one counter, or of one admission.
@@ -140,11 +142,23 @@ pub(super) fn read_counter(
 fn write_recent(account: &Account) -> wire::Account {
     let notice = |notice: &Notice| wire::Notice {
         at: notice.at.as_nanos(),
-        threshold: notice.threshold.map(Into::into),
+        threshold: notice.threshold.and_then(Portion::percent).map(|percent| percent as u32),
+        threshold_hits: notice.threshold.and_then(Portion::hits).unwrap_or(0),
         window: Some(notice.window.into()),
         quota: notice.quota,
     };
+    let write_noted = |noted: u8| match noted {
+        _ if account.thresholds.is_some() => noted.into(),
+        0 => 0,
+        Notice::EXHAUSTED.. => 100,
+        _ => 80,
+    };
+    let rollover =
+        |&Rollover { unused, cap, from }| wire::Rollover { unused, cap, from: from.as_nanos() };
     wire::Account {
+        thresholds: write_thresholds(account.thresholds.as_ref()),
+        rollover: account.rollover.as_deref().map(rollover),
+        expiring: account.expiring.as_deref().unwrap_or_default().to_vec(),
         window: Some(account.window.into()),
         hits: account.hits,
         limit: account.limit,
@@ -158,8 +172,8 @@ fn write_recent(account: &Account) -> wire::Account {
         start_paid_until: account.start_paid_until,
         start_removed: account.start_removed,
         lines: Line::pack(&account.lines),
-        hits_before_day: account.hits_before_day.clone(),
-        threshold: account.threshold.into(),
+        hits_before_day: account.hits_before_day.to_vec(),
+        threshold: write_noted(account.noted),
         granted: account.granted,
         hits_at_top_up: account.hits_at_top_up,
         cleared_at: account.cleared_at.as_nanos(),
@@ -169,16 +183,18 @@ fn write_recent(account: &Account) -> wire::Account {
         notices_dropped: account.notices_dropped,
         kept_until: account.kept_until.as_nanos(),
         other_limits: account.other_thresholds.iter().map(|(limit, _)| *limit).collect(),
-        other_thresholds: account.other_thresholds.iter().map(|(_, it)| u32::from(*it)).collect(),
+        other_thresholds: account.other_thresholds.iter().map(|(_, it)| write_noted(*it)).collect(),
         ..Default::default()
     }
 }
 
 impl From<&Account> for wire::Account {
     fn from(account: &Account) -> Self {
-        let grants = account.grants().iter();
+        let grants = account.grants();
+        let grants = grants.iter();
         let (top_up_ids, top_up_hits) = grants.clone().map(|grant| (grant.id, grant.hits)).unzip();
         let timed = grants.clone().map(|grant| grant.at.as_nanos()).skip_while(|at| *at == 0);
+        let expiries = grants.clone().map(|grant| grant.expires.map_or(0, Wall::as_nanos));
         let named = grants.map(|grant| grant.name.to_string()).skip_while(String::is_empty);
         Self {
             past: account.past.as_deref().unwrap_or_default().to_vec(),
@@ -186,6 +202,7 @@ impl From<&Account> for wire::Account {
             top_up_ids,
             top_up_hits,
             top_up_times: timed.collect(),
+            top_up_expiries: expiries.skip_while(|at| *at == 0).collect(),
             top_up_names: named.collect(),
             ..write_recent(account)
         }
@@ -195,30 +212,28 @@ impl From<&Account> for wire::Account {
 impl TryFrom<wire::Account> for Account {
     type Error = MalformedError;
 
-    fn try_from(message: wire::Account) -> Result<Self, MalformedError> {
+    fn try_from(mut message: wire::Account) -> Result<Self, MalformedError> {
         if message.top_up_ids.len() != message.top_up_hits.len()
             || message.other_limits.len() != message.other_thresholds.len()
         {
             return Err(InvalidBucketError::Account.into());
         }
-        let top_ups = message.top_up_ids.into_iter().zip(message.top_up_hits);
-        let grant = |(id, hits)| Grant { id, name: Box::default(), hits, at: Wall::default() };
-        let mut grants: Vec<_> = top_ups.map(grant).collect();
-        for (grant, at) in grants.iter_mut().rev().zip(message.top_up_times.into_iter().rev()) {
-            grant.at = Wall::from_nanos(at);
-        }
-        for (grant, name) in grants.iter_mut().rev().zip(message.top_up_names.into_iter().rev()) {
-            grant.name = name.into();
-        }
-        let notice = |notice: wire::Notice| {
-            Ok::<_, MalformedError>(Notice {
-                at: Wall::from_nanos(notice.at),
-                threshold: notice.threshold.map(|it| narrow("notice.threshold", it)).transpose()?,
-                window: required("notice.window", notice.window)?.try_into()?,
-                quota: notice.quota,
-            })
+        let grants = Grants::new(&read_grants(&mut message));
+        let thresholds = read_thresholds(message.thresholds)?;
+        let has_own = thresholds.is_some();
+        let read_noted = |found: u32| match found {
+            _ if has_own => narrow("account.threshold", found),
+            0 => Ok(0),
+            100.. => Ok(Notice::EXHAUSTED | 1),
+            _ => Ok(1),
+        };
+        let rollover = |wire::Rollover { unused, cap, from }| {
+            Box::new(Rollover { unused, cap, from: Wall::from_nanos(from) })
         };
         Ok(Self {
+            thresholds,
+            rollover: message.rollover.map(rollover),
+            expiring: (!message.expiring.is_empty()).then(|| message.expiring.into()),
             window: required("account.window", message.window)?.try_into()?,
             hits: message.hits,
             limit: message.limit,
@@ -231,25 +246,48 @@ impl TryFrom<wire::Account> for Account {
             start_spent: message.start_spent,
             start_paid_until: message.start_paid_until,
             start_removed: message.start_removed,
-            lines: Line::unpack(&message.lines).ok_or(InvalidBucketError::Account)?,
+            lines: Line::unpack(&message.lines).ok_or(InvalidBucketError::Account)?.into(),
             past_lines: (!message.past_lines.is_empty()).then(|| message.past_lines.into()),
-            hits_before_day: message.hits_before_day,
-            threshold: narrow("account.threshold", message.threshold)?,
+            hits_before_day: message.hits_before_day.into(),
+            noted: read_noted(message.threshold)?,
             granted: message.granted,
             hits_at_top_up: message.hits_at_top_up,
             cleared_at: LogTime::from_nanos(message.cleared_at),
             day: Day(narrow("account.day", message.day)?),
             day_hits: message.day_hits,
             past: (!message.past.is_empty()).then(|| message.past.into()),
-            grants: Grants::new(grants),
-            notices: message.notices.into_iter().map(notice).collect::<Result<_, _>>()?,
+            grants,
+            notices: message.notices.into_iter().map(read_notice).collect::<Result<_, _>>()?,
             notices_dropped: message.notices_dropped,
             kept_until: Wall::from_nanos(message.kept_until),
             other_thresholds: (message.other_limits.into_iter().zip(message.other_thresholds))
-                .map(|(limit, it)| Ok((limit, narrow("account.other_thresholds", it)?)))
+                .map(|(limit, it)| Ok((limit, read_noted(it)?)))
                 .collect::<Result<_, MalformedError>>()?,
         })
     }
+}
+
+fn read_grants(message: &mut wire::Account) -> Vec<Grant> {
+    let top_ups = message.top_up_ids.iter().zip(&message.top_up_hits);
+    let mut grants: Vec<_> =
+        top_ups.map(|(&id, &hits)| Grant { id, hits, ..Grant::default() }).collect();
+    for grant in grants.iter_mut().rev() {
+        grant.at = Wall::from_nanos(message.top_up_times.pop().unwrap_or(0));
+        grant.name = message.top_up_names.pop().unwrap_or_default().into();
+        grant.expires = message.top_up_expiries.pop().filter(|at| *at > 0).map(Wall::from_nanos);
+    }
+    grants
+}
+
+fn read_notice(notice: wire::Notice) -> Result<Notice, MalformedError> {
+    let invalid = |found| MalformedError::OutOfRange { what: "notice.threshold", found };
+    let threshold = match (notice.threshold.map(u64::from), notice.threshold_hits) {
+        (Some(percent), _) => Some(Portion::from_percent(percent).ok_or(invalid(percent))?),
+        (None, 0) => None,
+        (None, hits) => Some(read_portion(hits)?),
+    };
+    let window = required("notice.window", notice.window)?.try_into()?;
+    Ok(Notice { at: Wall::from_nanos(notice.at), threshold, window, quota: notice.quota })
 }
 
 impl From<WindowTotal> for wire::WindowTotal {
@@ -302,8 +340,4 @@ impl TryFrom<wire::AccountUpdate> for AccountUpdate {
         };
         Ok(Self { key: required("account_update.key", update.key)?.into(), action })
     }
-}
-
-pub(super) fn narrow<T: TryFrom<u32>>(what: &'static str, found: u32) -> Result<T, MalformedError> {
-    T::try_from(found).map_err(|_| MalformedError::OutOfRange { what, found: found.into() })
 }

@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
+use tollgate_core::bucket::Grant;
 use tollgate_core::command::{Call, ChargeOp, Command, DecisionTag, Idempotency};
 use tollgate_core::idempotency::KEY_BYTES_MAX;
 use tollgate_core::key::{Fingerprint, Key};
 use tollgate_core::limit::Quota;
+use tollgate_core::time::Wall;
 use tollgate_core::time::{Now, saturating_nanos};
 
-use super::account::narrow;
 use super::bill::{read_void, write_void};
 use super::bounds::{CHARGES_MAX, RESET_MAX};
 use super::charge_op::{read_charge, write_charge};
 use super::error::MalformedError;
 use super::generated as wire;
+use super::primitives::narrow;
 use super::primitives::{read_all, read_text, read_weights, required, truncate, write_weights};
 use wire::call::Command as Kind;
 
@@ -133,11 +135,12 @@ impl From<&Command> for Kind {
             Command::Reset { keys } => {
                 Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
             }
-            Command::TopUp { op, id, name, hits } => Self::TopUp(Box::new(wire::TopUp {
+            Command::TopUp { op, grant } => Self::TopUp(Box::new(wire::TopUp {
                 op: Some((&**op).into()),
-                id: *id,
-                name: truncate(name).to_owned(),
-                hits: *hits,
+                id: grant.id,
+                name: truncate(&grant.name).to_owned(),
+                hits: grant.hits,
+                expires: grant.expires.map(Wall::as_nanos),
             })),
             Command::UpdateAccounts { updates } => Self::UpdateAccounts(wire::AccountUpdates {
                 updates: updates.iter().map(Into::into).collect(),
@@ -251,7 +254,9 @@ fn read_undo(message: wire::RollBack) -> Result<Command, MalformedError> {
     })
 }
 
-fn read_top_up(wire::TopUp { op, id, name, hits }: wire::TopUp) -> Result<Command, MalformedError> {
+fn read_top_up(message: wire::TopUp) -> Result<Command, MalformedError> {
+    let wire::TopUp { op, id, name, hits, expires } = message;
     let op = Box::new(required("top_up.op", op)?.try_into()?);
-    Ok(Command::TopUp { op, id, name: read_text(name)?, hits })
+    let (name, expires) = (read_text(name)?, expires.map(Wall::from_nanos));
+    Ok(Command::TopUp { op, grant: Grant { id, name, hits, expires, at: Wall::default() } })
 }

@@ -13,7 +13,9 @@ use tollgate_core::key::{DomainTag, Key};
 use super::bounds::{CHARGES_MAX, ITEMS_MAX};
 use super::error::MalformedError;
 use super::generated as wire;
-use super::primitives::{read_all, read_size, read_text, required, truncate};
+use super::primitives::{
+    read_all, read_size, read_text, read_thresholds, required, truncate, write_thresholds,
+};
 use wire::descriptor_match::Kind;
 
 impl From<&ChargeOp> for wire::ChargeOp {
@@ -32,6 +34,7 @@ impl From<&ChargeOp> for wire::ChargeOp {
             domain: op.domain.0,
             text: truncate(&op.text).to_owned(),
             tier: write_name(op.tier.as_ref()),
+            thresholds: write_thresholds(op.thresholds.as_ref()),
             shadow: op.shadow,
             quota_mode: op.quota_mode,
         }
@@ -54,6 +57,7 @@ impl TryFrom<wire::ChargeOp> for ChargeOp {
             domain: DomainTag(op.domain),
             text: read_text(op.text)?,
             tier: read_name(op.tier)?,
+            thresholds: read_thresholds(op.thresholds)?,
             shadow: op.shadow,
             quota_mode: op.quota_mode,
         })

@@ -48,6 +48,7 @@ pub(super) fn charge_op(number: u64, quota: Quota) -> ChargeOp {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     }
 }
 
@@ -220,7 +221,7 @@ fn command() -> impl Strategy<Value = Command> {
                 .prop_map(|(id, holds, charges)| Command::Admit { id, holds, charges }),
             3 => vec(hold_update(), 0..4).prop_map(|updates| Command::UpdateHolds { updates }),
             1 => (any_charge_op(), 0..3_u64, -9..50_i64)
-                .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), id, name: "a".into(), hits }),
+                .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), grant: grant(id, hits) }),
             1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
             1 => vec(bill_id(), 0..3).prop_map(|ids| Command::Void { ids }),
             1 => Just(Command::Tick),
@@ -284,4 +285,9 @@ pub(super) fn any_batch() -> impl Strategy<Value = Batch> {
         session,
         calls,
     })
+}
+
+fn grant(id: u64, hits: i64) -> tollgate_core::bucket::Grant {
+    let expires = id.is_multiple_of(2).then(|| Wall::from_nanos(id));
+    tollgate_core::bucket::Grant { id, name: "a".into(), hits, expires, at: Wall::default() }
 }

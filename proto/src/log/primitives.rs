@@ -6,7 +6,8 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, Alignment, ColdStartMode, Excess, Period, Quota, QuotaSource, Storage, Window,
+    Algorithm, Alignment, ColdStartMode, Excess, Overflow, Period, Portion, Quota, QuotaSource,
+    Storage, Thresholds, Window,
 };
 use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
@@ -109,6 +110,12 @@ impl From<&Quota> for wire::Quota {
             // Other algorithms ignore these two flags, so their entries omit them.
             undoes_debt: quota.undoes_debt && quota.algorithm == Algorithm::SlidingWindow,
             has_exact_debt: quota.has_exact_debt && quota.algorithm == Algorithm::SlidingWindow,
+            overflow: match quota.overflow {
+                Overflow::None => wire::Overflow::None,
+                Overflow::First => wire::Overflow::First,
+                Overflow::Second => wire::Overflow::Second,
+            }
+            .into(),
             long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
     }
@@ -130,8 +137,17 @@ impl TryFrom<wire::Quota> for Quota {
             }
         };
         let limit = large::join(quota.limit, quota.limit_64).min(HITS_MAX);
+        let overflow = match wire::Overflow::try_from(quota.overflow) {
+            Ok(wire::Overflow::None) => Overflow::None,
+            Ok(wire::Overflow::First) => Overflow::First,
+            Ok(wire::Overflow::Second) => Overflow::Second,
+            Err(_) => {
+                return Err(MalformedError::Unknown { what: "overflow", found: quota.overflow });
+            }
+        };
         let read = Self {
             algorithm,
+            overflow,
             counts_refused: quota.counts_refused,
             penalty_max: quota.penalty_max.map(Duration::from_nanos),
             cold_start: if quota.cold_start_spent {
@@ -180,6 +196,8 @@ fn write_long_term(quota: &Quota) -> wire::LongTerm {
         is_metered: quota.is_metered,
         notifies: quota.notifies,
         keeps_old_days: quota.keeps_old_days,
+        rollover: quota.rollover.map_or(0, Portion::to_bits),
+        values_max: quota.values_max.into(),
         is_overdraft_undone: quota.excess == Excess::Record,
     }
 }
@@ -213,9 +231,36 @@ fn read_long_term(quota: Quota, more: wire::LongTerm) -> Result<Quota, Malformed
         is_metered: more.is_metered,
         notifies: more.notifies,
         keeps_old_days: more.keeps_old_days,
+        rollover: (more.rollover > 0).then(|| read_portion(more.rollover)).transpose()?,
+        values_max: narrow("values_max", more.values_max)?,
         excess: if more.is_overdraft_undone { Excess::Record } else { quota.excess },
         ..quota
     })
+}
+
+pub(super) fn read_portion(bits: u64) -> Result<Portion, MalformedError> {
+    Portion::from_bits(bits).ok_or(MalformedError::OutOfRange { what: "portion", found: bits })
+}
+
+#[inline]
+pub(super) fn write_thresholds(all: Option<&Thresholds>) -> Option<Box<wire::Thresholds>> {
+    all.map(|all| {
+        Box::new(wire::Thresholds { portions: all.iter().map(Portion::to_bits).collect() })
+    })
+}
+
+#[inline]
+pub(super) fn read_thresholds(
+    found: Option<Box<wire::Thresholds>>,
+) -> Result<Option<Thresholds>, MalformedError> {
+    let Some(found) = found else { return Ok(None) };
+    MalformedError::check_max(Thresholds::MAX, "thresholds", found.portions.len())?;
+    let all: Result<Vec<_>, _> = found.portions.into_iter().map(read_portion).collect();
+    Ok(Thresholds::new(&all?))
+}
+
+pub(super) fn narrow<T: TryFrom<u32>>(what: &'static str, found: u32) -> Result<T, MalformedError> {
+    T::try_from(found).map_err(|_| MalformedError::OutOfRange { what, found: found.into() })
 }
 
 /// A window of this length; its unit follows from it.

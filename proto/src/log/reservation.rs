@@ -9,7 +9,9 @@ use super::bounds::CHARGES_MAX;
 use super::charge_op::{read_name, write_name};
 use super::error::MalformedError;
 use super::generated as wire;
-use super::primitives::{read_all, read_text, required, truncate};
+use super::primitives::{
+    read_all, read_text, read_thresholds, required, truncate, write_thresholds,
+};
 
 impl From<&Part> for wire::Part {
     fn from(part: &Part) -> Self {
@@ -24,6 +26,7 @@ impl From<&Part> for wire::Part {
             domain: part.domain.0,
             text: truncate(&part.text).to_owned(),
             tier: write_name(part.tier.as_ref()),
+            thresholds: write_thresholds(part.thresholds.as_ref()),
             fixed_cost,
             is_held: part.is_held,
             is_enforced: part.is_enforced,
@@ -44,6 +47,7 @@ impl TryFrom<wire::Part> for Part {
             domain: DomainTag(part.domain),
             text: read_text(part.text)?,
             tier: read_name(part.tier)?,
+            thresholds: read_thresholds(part.thresholds)?,
             cost: part.fixed_cost.map_or(Cost::Variable, Cost::Fixed),
             is_held: part.is_held,
             is_enforced: part.is_enforced,

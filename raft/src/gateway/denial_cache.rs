@@ -22,8 +22,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
-use tollgate_core::limit::Excess;
-use tollgate_core::limit::Quota;
+use tollgate_core::limit::{Excess, Overflow, Quota};
 use tollgate_core::time::{LogTime, Monotonic, Now, Wall};
 
 use super::traits::GroupId;
@@ -41,8 +40,8 @@ const DRIFT_DIVISOR: u32 = 1_000;
 /// fetches the longer wait.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Lifetime of a denial that reports remaining hits, which may change, and of one from a group whose
-/// refunds this node does not see.
+/// Lifetime of a denial that reports remaining hits, which may change, of one that depends on another
+/// counter, and of one from a group whose refunds this node does not see.
 const REMAINING_TTL: Duration = Duration::from_millis(100);
 
 /// Denials, by their bucket.
@@ -183,14 +182,20 @@ impl DenialCache {
     ) -> InsertResult {
         let Charge::Hits(hits @ 1..) = charging.charge else { return InsertResult::Skipped };
         let is_denied = outcome.over && charging.quota.excess != Excess::Record;
+        // The rest of one limit may suffice in another pair.
+        let is_denied =
+            is_denied && !(charging.quota.overflow.is_paired() && outcome.remaining > 0);
         let Some(wait) = outcome.retry_after.filter(|_| is_denied) else {
             return InsertResult::Skipped;
         };
         // No time returns credits, and a top-up invalidates the denial.
-        let wait = if charging.quota.window.is_endless() { REMAINING_TTL } else { wait };
+        let is_lasting =
+            charging.quota.window.is_endless() || charging.quota.is_indirect() && wait.is_zero();
+        let wait = if is_lasting { REMAINING_TTL } else { wait };
         let mut expires_at = origin.sent.plus(wait - wait / DRIFT_DIVISOR);
-        let covers_more = opens_at_once(&charging.quota, outcome);
-        if outcome.remaining > 0 || hits > 1 && !covers_more || !origin.is_local {
+        let is_indirect = charging.quota.is_indirect();
+        let covers_more = opens_at_once(&charging.quota, outcome) && !is_indirect;
+        if outcome.remaining > 0 || hits > 1 && !covers_more || !origin.is_local || is_indirect {
             expires_at = expires_at.min(origin.received.plus(REMAINING_TTL));
         }
         if expires_at <= origin.received {
@@ -301,7 +306,11 @@ impl Denial {
             after: after.saturating_add(counted),
             remaining: self.outcome.remaining,
             reset_after: reset_after.saturating_sub(elapsed),
-            retry_after: retry_after.map(|wait| wait.saturating_sub(elapsed)),
+            retry_after: retry_after.map(|wait| match self.quota.overflow {
+                // The wait of a pair also says why it denies.
+                Overflow::First => wait,
+                Overflow::None | Overflow::Second => wait.saturating_sub(elapsed),
+            }),
         };
         (outcome, later(self.at, elapsed))
     }

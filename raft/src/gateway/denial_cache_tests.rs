@@ -36,6 +36,7 @@ fn charging(number: u64, hits: u64) -> ChargeOp {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     }
 }
 

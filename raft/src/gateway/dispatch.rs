@@ -237,7 +237,15 @@ impl Gateway {
             return Vec::new();
         }
         let lookup = |(position, charging)| Some((position, self.denials.lookup(charging, now)?));
-        charges.iter().enumerate().filter_map(lookup).collect()
+        let mut found: Vec<_> = charges.iter().enumerate().filter_map(lookup).collect();
+        // Hits of either limit end the denial of a pair.
+        while let Some(single) = found.iter().position(|(at, _)| {
+            let partner = charges[*at].quota.overflow.partner(*at);
+            partner.is_some_and(|partner| found.iter().all(|(other, _)| *other != partner))
+        }) {
+            found.remove(single);
+        }
+        found
     }
 
     /// The outcomes of a denied request, of which some are `known`. The others are previewed, on the

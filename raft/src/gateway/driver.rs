@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{Atomicity, Call, Command, CommandError, Reply};
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, CommandError, Reply};
 use tollgate_core::time::Now;
 use tollgate_runtime::time_slice::Owner;
 
@@ -231,12 +231,11 @@ impl Driver<'_> {
             let is_kept = taken
                 .is_held()
                 .unwrap_or_else(|| self.request.keeps(&taken.step.part, taken.outcomes()));
-            for (&at, outcome) in taken.step.part.positions.iter().zip(taken.outcomes()) {
-                let outcome = if is_kept {
-                    rolled_back_outcome(&self.request.ops[at], outcome)
-                } else {
-                    *outcome
-                };
+            let ops = select_part(&self.request.ops, &taken.step.part);
+            let ops = ChargeOp::as_charged(&ops, taken.outcomes());
+            let positions = taken.step.part.positions.iter();
+            for ((&at, op), outcome) in positions.zip(&*ops).zip(taken.outcomes()) {
+                let outcome = if is_kept { rolled_back_outcome(op, outcome) } else { *outcome };
                 known.push((at, (outcome, Now::default())));
             }
         }

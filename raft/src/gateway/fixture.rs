@@ -86,6 +86,7 @@ pub(super) fn hits(number: u16, quota: Quota, hits: u64) -> ChargeOp {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     }
 }
 

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::ChargeOp;
-use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::replica::{Replica, Usage};
+use tollgate_core::store::Preview;
 use tollgate_core::time::{Monotonic, Now};
 
 use super::denial_cache::DenialCache;
@@ -120,14 +120,8 @@ pub(crate) fn summarize(replica: &Replica) -> GroupSummary {
 
 /// For each charge, the current state and its outcome in isolation, at the replica's latest time.
 pub(crate) fn preview(replica: &Replica, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
-    let now = replica.latest();
-    let preview_one = |charging: &ChargeOp| {
-        let ChargeOp { key, quota, charge, .. } = charging;
-        let (mut bucket, held) = replica.inspect(*key, quota);
-        let found = held.charge(&mut bucket.clone(), quota, Charge::Hits(0), now);
-        (found, held.charge(&mut bucket, quota, *charge, now))
-    };
-    charges.iter().map(preview_one).collect()
+    let Preview { peeked, outcomes } = replica.preview(charges);
+    peeked.into_iter().zip(outcomes).collect()
 }
 
 /// Invalidates cached denials as a group's entries are applied.

@@ -115,7 +115,9 @@ impl Gateway {
             let Reply::Settled { settled, reservation } = &reply.response else { continue };
             let mut outcomes = settled.outcomes.clone();
             let (ops, found): (Vec<_>, Vec<_>) =
-                excess(reservation, &mut outcomes, charged, reply).into_iter().unzip();
+                excess(reservation, &mut outcomes, settled.charged, charged, reply)
+                    .into_iter()
+                    .unzip();
             if let Some((command, count)) = undo_command(&ops, &found, reply.at) {
                 self.stats.rolled_back.add(count);
                 self.send_detached(reply.group, &step_call(call, 0, Purpose::Undo, command));
@@ -191,12 +193,14 @@ fn drop_unknown(results: Vec<PartResult>) -> Result<Vec<PartResult>, CallError> 
 fn excess(
     reservation: &Reservation,
     outcomes: &mut [Outcome],
+    charged_in_group: u64,
     charged: u64,
     reply: &GroupReply,
 ) -> Vec<(ChargeOp, Outcome)> {
     let mut excess = Vec::new();
     for (part, outcome) in reservation.parts.iter().zip(outcomes) {
-        let spent = outcome.after.saturating_sub(outcome.before);
+        // The `after` of a balance includes the holds of others.
+        let spent = outcome.after.saturating_sub(outcome.before).min(charged_in_group);
         let more = spent.saturating_sub(charged);
         if part.cost != Cost::Variable || part.quota.overdraws() || more == 0 {
             continue;
@@ -212,6 +216,7 @@ fn excess(
             shadow: part.shadow,
             quota_mode: part.quota_mode,
             tier: part.tier.clone(),
+            thresholds: part.thresholds.clone(),
         };
         let over = outcome.over;
         *outcome = rolled_back_outcome(&charging, &Outcome { over: false, ..*outcome });

@@ -1,14 +1,16 @@
-//! Reservations whose callers are gone before they receive the id.
+//! Reservations whose callers are gone before they receive the id, and those of balances.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tollgate_core::command::Call;
+use tollgate_core::command::{Call, ChargeOp, Command};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::limit::{Overflow, Quota, Storage, Window};
 use tollgate_runtime::time_slice::Owner;
 
 use crate::gateway::CallError;
-use crate::gateway::fixture::{Fixture, MS, each, hits, per_hour, settle};
+use crate::gateway::fixture::{Fixture, MS, atomic, each, hits, outcomes, per_hour, settle};
 use crate::gateway::multi_group_tests::{execute_hold, hold, new_id, with_key};
 use crate::testing::Fault;
 
@@ -100,4 +102,47 @@ async fn acknowledged_reservation_is_not_released() {
         settle().await;
         assert!(!is_free(&fixture).await, "in {groups} groups");
     }
+}
+
+fn credits(limit: u64) -> Quota {
+    Quota {
+        window: Window::ENDLESS,
+        storage: Storage::Durable,
+        keeps_books: true,
+        ..per_hour(limit)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_beside_other_holds_stays_charged() {
+    let fixture = Fixture::start(1, 3);
+    let charges = vec![hits(0, credits(100), 10), hits(1, per_hour(100), 10)];
+    let mut ids = Vec::new();
+    for _ in 0..2 {
+        let call = hold(new_id(&fixture, &charges), charges.clone());
+        ids.push(execute_hold(&fixture, 1, call).await.0);
+    }
+    let commit = Call::new(Command::Settle { id: ids[0], hits: 7, quotas: Vec::new() });
+    fixture.node(1).execute(commit, None).await.unwrap();
+    settle().await;
+    assert_eq!(fixture.counted(&charges[0]), 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pair_is_divided_and_undone_across_groups() {
+    let fixture = Fixture::start(1, 3);
+    let first = hits(0, Quota { overflow: Overflow::First, ..credits(10) }, 4);
+    let second = Quota { overflow: Overflow::Second, ..per_hour(100) };
+    let second = ChargeOp { slot: first.slot, ..hits(3, second, 4) };
+    let charges = vec![first, second, hits(2, credits(12), 4)];
+    let other = vec![hits(0, credits(10), 1)];
+    assert!(execute_hold(&fixture, 1, hold(new_id(&fixture, &other), other)).await.2);
+    for parts in [[4, 0], [4, 0], [1, 3]] {
+        let found = outcomes(fixture.node(1).execute(atomic(charges.clone()), None).await);
+        let charged = ChargeOp::as_charged(&charges, &found);
+        assert_eq!([charged[0].charge, charged[1].charge], parts.map(Charge::Hits));
+    }
+    assert!(outcomes(fixture.node(1).execute(atomic(charges.clone()), None).await)[2].over);
+    settle().await;
+    assert_eq!(Vec::from_iter(charges.iter().map(|op| fixture.counted(op))), [9, 3, 12]);
 }

@@ -121,9 +121,9 @@ pub(super) fn rolled_back_outcome(charging: &ChargeOp, outcome: &Outcome) -> Out
         Charge::Refund(_) => 0,
     };
     let remaining = outcome.remaining.saturating_add(hits);
-    // Top-ups take credits beyond their limit.
-    let is_credits = charging.quota.window.is_endless();
-    let remaining = if is_credits { remaining } else { remaining.min(charging.quota.burst()) };
+    // Top-ups and rollovers take a counter beyond its limit.
+    let max = if charging.quota.has_balance() { u64::MAX } else { charging.quota.burst() };
+    let remaining = remaining.min(max);
     Outcome { after: outcome.before, remaining, ..*outcome }
 }
 
@@ -136,6 +136,7 @@ pub(super) fn undo_command(
     let is_spent = |(op, outcome): &(&ChargeOp, &Outcome)| {
         op.quota.is_rolled_back(outcome.over) && matches!(op.charge, Charge::Hits(1..))
     };
+    let ops = ChargeOp::as_charged(ops, outcomes);
     let spent = ops.iter().zip(outcomes).filter(is_spent);
     let (charges, before): (Vec<_>, Vec<_>) = spent.map(|(op, it)| (op.clone(), it.before)).unzip();
     let count = charges.len() as u64;

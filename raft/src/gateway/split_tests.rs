@@ -19,6 +19,7 @@ fn charging(slot: u16, shadow: bool, quota_mode: bool) -> ChargeOp {
         shadow,
         quota_mode,
         tier: None,
+        thresholds: None,
     }
 }
 

@@ -180,7 +180,13 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// A pair is charged in one step, so it has the greater kind of its two charges.
     fn kind(&self, at: usize) -> Kind {
+        let partner = self.ops[at].quota.overflow.partner(at).filter(|it| *it < self.ops.len());
+        self.own_kind(at).max(self.own_kind(partner.unwrap_or(at)))
+    }
+
+    fn own_kind(&self, at: usize) -> Kind {
         let Atomicity::AllOrNone(Combiner { modes, .. }) = &self.rule else { return Kind::Plain };
         let ChargeOp { quota, charge, shadow, quota_mode, .. } = &self.ops[at];
         match charge {

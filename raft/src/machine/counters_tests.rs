@@ -58,6 +58,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     }
 }
 

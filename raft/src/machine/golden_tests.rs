@@ -66,6 +66,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
         shadow: number == 2,
         quota_mode: number == 3,
         tier: None,
+        thresholds: None,
     }
 }
 

@@ -149,8 +149,18 @@ fn charge_budget(replica: &mut Replica, name: &str, hits: u64) {
     let found = replica.reservations().flat_map(|open| &open.parts).find(is_named).cloned();
     let Some(Part { key, quota, domain, text, shadow, quota_mode, .. }) = found else { return };
     let (slot, charge) = (HashSlot(0), Charge::Hits(hits));
-    let charges =
-        vec![ChargeOp { key, slot, quota, charge, domain, text, shadow, quota_mode, tier: None }];
+    let charges = vec![ChargeOp {
+        key,
+        slot,
+        quota,
+        charge,
+        domain,
+        text,
+        shadow,
+        quota_mode,
+        tier: None,
+        thresholds: None,
+    }];
     let command = Command::Charge { charges, atomicity: Atomicity::Independent };
     replica.apply_call(&Call::new(command), replica.latest());
 }

@@ -62,6 +62,7 @@ impl SimLimit {
             shadow: false,
             quota_mode: false,
             tier: None,
+            thresholds: None,
         }
     }
 

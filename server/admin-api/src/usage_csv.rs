@@ -27,10 +27,15 @@ pub fn write_balances(balances: &[CreditBalance]) -> String {
     let mut balances = Vec::from_iter(balances);
     balances.sort_unstable();
     let labels = balances.iter().map(|it| &it.labels);
-    let mut csv = Csv::new(&["client", "limit", "scope"], labels, &["balance", "bought", "spent"]);
-    for CreditBalance { client, limit, of, balance, bought, spent, labels, .. } in balances {
-        let numbers = [balance.to_string(), bought.to_string(), spent.to_string()];
-        csv.push(&[client.as_deref().unwrap_or_default(), limit, of], labels, &numbers);
+    // Readers of the released columns get no other until credits expire.
+    let count = if balances.iter().any(|it| it.expired.is_some()) { 4 } else { 3 };
+    let names = ["balance", "bought", "spent", "expired"];
+    let mut csv = Csv::new(&["client", "limit", "scope"], labels, &names[..count]);
+    for CreditBalance { client, limit, of, balance, bought, spent, expired, labels, .. } in balances
+    {
+        let expired = expired.unwrap_or(0).to_string();
+        let numbers = [balance.to_string(), bought.to_string(), spent.to_string(), expired];
+        csv.push(&[client.as_deref().unwrap_or_default(), limit, of], labels, &numbers[..count]);
     }
     csv.text
 }

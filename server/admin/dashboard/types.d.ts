@@ -124,6 +124,17 @@ export interface Quota extends Refill {
   held: number;
   debt?: number;
   shadow?: boolean;
+  rolled_over?: number;
+  overflows_to?: string[];
+  thresholds?: string[];
+}
+
+/** A row of /v1/usage/balances. */
+export interface Balance {
+  limit: string;
+  of: string;
+  expired?: number;
+  grants?: { id: string; amount: number; at: string; expires_at?: string; remaining?: number }[];
 }
 
 export interface Usage {

@@ -133,8 +133,11 @@ fn balance_table(all: &CreditBalances, style: &Style) -> String {
     let mut balances: Vec<_> = all.balances.iter().collect();
     balances.sort_unstable();
     let scope = if balances.iter().all(|it| it.of.is_empty()) { "+SCOPE" } else { "SCOPE" };
-    let mut table = Table::new(&["CLIENT", "LIMIT", scope, ">BALANCE", ">BOUGHT", ">SPENT"]);
-    for CreditBalance { client, limit, of, balance, bought, spent, .. } in balances {
+    let expired =
+        if balances.iter().all(|it| it.expired.is_none()) { "+>EXPIRED" } else { ">EXPIRED" };
+    let mut table =
+        Table::new(&["CLIENT", "LIMIT", scope, ">BALANCE", ">BOUGHT", ">SPENT", expired]);
+    for CreditBalance { client, limit, of, balance, bought, spent, expired, .. } in balances {
         table.row([
             cell(client.as_ref()),
             limit.clone(),
@@ -142,6 +145,7 @@ fn balance_table(all: &CreditBalances, style: &Style) -> String {
             balance.to_string(),
             bought.to_string(),
             spent.to_string(),
+            expired.unwrap_or(0).to_string(),
         ]);
     }
     table.text(style, "No credits were spent or added")

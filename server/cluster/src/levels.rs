@@ -12,13 +12,16 @@ use tollgate_raft::meta::{
     LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BILLS, LEVEL_OF_BLOCKS, LEVEL_OF_BOOKS,
     LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS,
     LEVEL_OF_EXACT_DEBT, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS,
-    LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT,
+    LEVEL_OF_PLANS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
 /// count in 30 days, as in the earlier versions.
 fn required(command: &Command) -> u32 {
     let of_op = |op: &ChargeOp| match op.quota.algorithm {
+        _ if op.quota.is_indirect() || op.quota.rollover.is_some() || op.thresholds.is_some() => {
+            LEVEL_OF_PLANS
+        }
         _ if op.quota.is_long_term() && Label::domain_of(&op.text) == NAMED_DOMAIN => {
             LEVEL_OF_CUSTOMERS
         }
@@ -59,7 +62,8 @@ fn required(command: &Command) -> u32 {
         Command::SetBounds(_) | Command::Tick => LEVEL_MIN,
         Command::Resize { .. } => LEVEL_OF_RESIZING,
         Command::Extend { .. } => LEVEL_OF_ADMISSIONS,
-        Command::TopUp { .. } => LEVEL_OF_CUSTOMERS,
+        Command::TopUp { grant, .. } if grant.expires.is_some() => LEVEL_OF_PLANS,
+        Command::TopUp { op, .. } => of_op(op).max(LEVEL_OF_CUSTOMERS),
         Command::SetClock => LEVEL_OF_CLOCK_REPAIRS,
         Command::Undo { .. } | Command::Claim | Command::Forget => LEVEL_OF_DECISIONS,
         Command::Void { .. } => LEVEL_OF_BILLS,
@@ -165,6 +169,7 @@ mod tests {
             shadow: false,
             quota_mode: false,
             tier: None,
+            thresholds: None,
         };
         let entries = [Entry { key: "host", value: "a" }];
         let charges = vec![charging("d", &entries), charging(INLINE_LABEL, &entries)];

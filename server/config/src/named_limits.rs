@@ -10,7 +10,7 @@ use std::time::Duration;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
     Bound, Calendar, Domain, DuplicateKeyError, Limit, LimitSet, Mode, NAMED_DOMAIN, NAMED_KEY,
-    NamedLimitRef, Node, OnUnavailable, Quota, Rules,
+    NamedLimitRef, Node, OnUnavailable, Quota, Rules, Thresholds,
 };
 
 /// A named limit's options beside its quota.
@@ -23,6 +23,7 @@ pub(super) struct LimitOptions {
     pub(super) wait: Duration,
     pub(super) overdraft: bool,
     pub(super) is_hidden: bool,
+    pub(super) thresholds: Option<Thresholds>,
 }
 
 /// Adds the limit `name`, which counts by the keys `by`, to the domain's rules. `aliases` has all
@@ -38,8 +39,16 @@ pub(super) fn add(
     quota: Quota,
     options: LimitOptions,
 ) -> Result<(), DuplicateKeyError> {
-    let LimitOptions { calendar, shadow, on_unavailable, mode, wait, overdraft, is_hidden } =
-        options;
+    let LimitOptions {
+        calendar,
+        shadow,
+        on_unavailable,
+        mode,
+        wait,
+        overdraft,
+        is_hidden,
+        thresholds,
+    } = options;
     let mut path = format!("{NAMED_DOMAIN}.{NAMED_KEY}_{name}");
     for key in by {
         path.push('.');
@@ -54,6 +63,7 @@ pub(super) fn add(
         overdraft,
         is_hidden,
         calendar,
+        thresholds,
         named: aliases.first().map(|stored| NamedLimitRef {
             name: Arc::clone(stored),
             by: by.iter().map(|key| key.as_str().into()).collect(),

@@ -114,20 +114,27 @@ impl<'a> Census<'a> {
         if !name.is_truncated {
             on.by = Some(name.values.iter().map(|it| it.key.to_owned()).collect());
         }
-        if !name.is_truncated && kind != Kind::Credits {
-            // Only the hash in its key says for which length of window a counter counts.
-            let mut hasher = self.decider.secret().hasher(NAMED_DOMAIN);
-            hasher.entry(Entry { key: NAMED_KEY, value: name.limit });
-            for entry in &name.values {
-                hasher.entry(*entry);
-            }
+        if !name.is_truncated {
+            // Only the hash in its key says for which length of window a counter counts, and
+            // whether its limit had `max_values`.
+            let high = |values: usize, window| {
+                let mut hasher = self.decider.secret().hasher(NAMED_DOMAIN);
+                hasher.entry(Entry { key: NAMED_KEY, value: name.limit });
+                name.values.iter().take(values).for_each(|entry| hasher.entry(*entry));
+                hasher.finish(Quota::per_window(1, window).shape(0)).high()
+            };
+            let is_bounded = |window| name.values.len() == 2 && high(1, window) == key.high();
             let quota = active.authorization.named_limit(name.limit).and_then(|it| it.quota);
             let latest = Window::from_duration(account.window.ends.since(account.window.starts));
             let units = Unit::ALL.map(Window::from_unit);
             let mut windows = quota.map(|it| it.window).into_iter().chain(latest).chain(units);
-            let found =
-                windows.find(|it| hasher.clone().finish(Quota::per_window(1, *it).shape(0)) == key);
-            on.window_ms = Some(found.map_or(0, |window| window.nanos() / 1_000_000));
+            let found = match kind {
+                Kind::Credits => Some(Window::ENDLESS),
+                _ => windows.find(|it| high(usize::MAX, *it) == key.high() || is_bounded(*it)),
+            };
+            on.max_values = found.is_some_and(is_bounded);
+            let millis = found.map_or(0, |window| window.nanos() / 1_000_000);
+            on.window_ms = (kind != Kind::Credits).then_some(millis);
         }
         self.add(on, name.client().unwrap_or_default(), "");
     }
@@ -147,7 +154,8 @@ impl<'a> Census<'a> {
 }
 
 fn on_name(kind: Kind, name: &str) -> Dependency {
-    Dependency { kind, name: name.to_owned(), window_ms: None, by: None, values: BTreeMap::new() }
+    let (name, values) = (name.to_owned(), BTreeMap::new());
+    Dependency { kind, name, window_ms: None, by: None, max_values: false, values }
 }
 
 fn on_quota(kind: Kind, own: &QuotaOverride) -> Dependency {

@@ -5,6 +5,7 @@ mod backups;
 mod clocks;
 mod late_charges;
 mod months;
+mod overflow;
 mod plans;
 mod receiver;
 mod records;

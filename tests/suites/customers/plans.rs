@@ -94,3 +94,37 @@ async fn reset_after_top_up_shows_its_effect() -> anyhow::Result<()> {
     ensure!(audited[2]["before"] == "700", "{audited:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn own_thresholds_and_rollover_survive_a_crash() -> anyhow::Result<()> {
+    let receiver = Receiver::start(204).await?;
+    let sections = format!(
+        "limits:
+  prepaid: {{by: [client], limit: 0, window: never, thresholds: [50%, 10]}}
+  brief: {{by: [client], limit: 10, window: 1s, metered: true, rollover: 5}}
+webhooks: {{billing: {}}}",
+        receiver.settings()
+    );
+    let mut node = Tollgate::builder().node("data_dir: data").sections(&sections).start().await?;
+    node.run_json(&words("credits add prepaid 100 --client acme --id trial --expires 1d"))?;
+    for (limit, hits) in [("prepaid", 50), ("brief", 1)] {
+        ensure!(check(node.http_addr(), [limit, "acme"], hits).await? == 200);
+    }
+    node.kill()?;
+    node.start_again().await?;
+    ensure!(check(node.http_addr(), ["prepaid", "acme"], 40).await? == 200);
+    receiver.wait("usage.window_closed", &json!({"limit": "brief", "used": 1})).await?;
+    for (hits, status) in [(16, 429), (15, 200)] {
+        ensure!(check(node.http_addr(), ["brief", "acme"], hits).await? == status);
+    }
+    let expected = [
+        json!({"threshold": 50}),
+        json!({"threshold": null, "threshold_remaining": 10, "used": 90}),
+    ];
+    for fields in &expected {
+        receiver.wait("quota.threshold_reached", fields).await?;
+    }
+    let events = receiver.events().into_values().filter(|it| it["data"]["limit"] == "prepaid");
+    ensure!(events.count() == expected.len());
+    Ok(())
+}

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::tests::{hit, noon, thresholds};
+use super::tests::{grant, hit, noon, thresholds};
 use super::*;
 
 fn monthly(limit: u64, first: u32) -> Quota {
@@ -25,7 +25,7 @@ fn downgrade_keeps_bought_credits() {
     for trial in [credits(1_000), tests::credits(1_000)] {
         let mut account = Account::default();
         hit(&mut account, &trial, 1_000, 31);
-        account.top_up(&trial, 1, "a", 500, noon(32)).unwrap();
+        account.top_up(&trial, &grant(1, "a", 500), noon(32)).unwrap();
         assert_eq!(hit(&mut account, &credits(100), 200, 33).remaining, 300);
         assert_eq!([100, 1_000, 1_100].map(|limit| account.balance(limit)), [300, 300, 400]);
         account.reset(noon(34));
@@ -38,23 +38,23 @@ fn earlier_downgrade_equals_an_overdraft() {
     let quota = |limit| Quota { notifies: false, ..tests::credits(limit) };
     let [mut downgraded, overdrawn] = [1_000, 100].map(|start| {
         let mut account = Account::default();
-        account.top_up(&quota(start), 1, "a", 500, noon(31)).unwrap();
+        account.top_up(&quota(start), &grant(1, "a", 500), noon(31)).unwrap();
         account.spend(&quota(start), 1_000, noon(31));
-        account.top_up(&quota(100), 2, "b", 10, noon(32)).unwrap();
+        account.top_up(&quota(100), &grant(2, "b", 10), noon(32)).unwrap();
         account
     });
     // No migration can tell the two apart, so only an operator can return the credits.
     assert_eq!(downgraded, overdrawn);
     downgraded.open_books(&credits(100));
     assert_eq!(downgraded.balance(100), -390);
-    downgraded.top_up(&credits(100), 3, "correction", 900, noon(33)).unwrap();
+    downgraded.top_up(&credits(100), &grant(3, "correction", 900), noon(33)).unwrap();
     assert_eq!((downgraded.balance(100), downgraded.bought()), (510, 510));
 }
 
 #[test]
 fn upgrade_returns_no_spent_credits() {
     let mut account = Account::default();
-    account.top_up(&credits(100), 1, "a", 500, noon(31)).unwrap();
+    account.top_up(&credits(100), &grant(1, "a", 500), noon(31)).unwrap();
     hit(&mut account, &credits(100), 590, 31);
     hit(&mut account, &credits(1_000), 905, 32);
     assert_eq!(account.bought(), 5);
@@ -65,9 +65,9 @@ fn upgrade_returns_no_spent_credits() {
 #[test]
 fn downgrade_makes_no_removal_a_debt() {
     let mut account = Account::default();
-    account.top_up(&credits(100), 1, "a", -50, noon(31)).unwrap();
+    account.top_up(&credits(100), &grant(1, "a", -50), noon(31)).unwrap();
     assert_eq!([100, 0].map(|limit| account.balance(limit)), [50, 0]);
-    account.top_up(&credits(0), 2, "b", 500, noon(31)).unwrap();
+    account.top_up(&credits(0), &grant(2, "b", 500), noon(31)).unwrap();
     hit(&mut account, &credits(0), 10, 32);
     account.charge(&credits(0), Charge::Refund(10), noon(32));
     assert_eq!(account.balance(0), 500);
@@ -76,12 +76,12 @@ fn downgrade_makes_no_removal_a_debt() {
 #[test]
 fn payment_ids_last_to_the_bound() {
     let (mut account, quota) = (Account::default(), credits(0));
-    let grant = |id| Grant { id, name: Box::default(), hits: 1, at: noon(31).epoch };
-    account.grants = Grants::new((1..GRANTS_MAX as u64).map(grant).collect());
-    assert_eq!(account.top_up(&quota, 0, "last", 1, noon(32)), Ok(true));
-    assert_eq!(account.top_up(&quota, 1, "first", 1, noon(900)), Ok(false));
-    assert_eq!(account.next_forgotten(), Some(&grant(1)));
-    account.top_up(&quota, u64::MAX, "beyond", 1, noon(900)).unwrap();
+    let unnamed = |id| Grant { at: noon(31).epoch, ..grant(id, "", 1) };
+    account.grants = Grants::new(&Vec::from_iter((1..GRANTS_MAX as u64).map(unnamed)));
+    assert_eq!(account.top_up(&quota, &grant(0, "last", 1), noon(32)), Ok(true));
+    assert_eq!(account.top_up(&quota, &grant(1, "first", 1), noon(900)), Ok(false));
+    assert_eq!(account.next_forgotten(), Some(unnamed(1)));
+    account.top_up(&quota, &grant(u64::MAX, "beyond", 1), noon(900)).unwrap();
     assert_eq!((account.grants().len(), account.grants()[0].id), (GRANTS_MAX, 2));
 }
 
@@ -108,7 +108,7 @@ fn first_denial_is_noted_once() {
     assert_eq!(thresholds(&account), [], "only holds can deny hits that fit");
     deny(&mut account, 256);
     deny(&mut account, 300);
-    account.top_up(&quota, 1, "a", 1, noon(31)).unwrap();
+    account.top_up(&quota, &grant(1, "a", 1), noon(31)).unwrap();
     deny(&mut account, 256);
     hit(&mut account, &quota, 251, 31);
     deny(&mut account, 1);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::history::{read, write};
-use super::{Account, DAYS_MAX, WINDOWS_MAX};
+use super::{Account, DAYS_MAX, WINDOWS_MAX, edit};
 use crate::limit::{Day, Quota};
 use crate::time::{NANOS_PER_SECOND, Wall};
 
@@ -169,8 +169,10 @@ impl Account {
         }
         let spans @ [day, window] = self.latest_spans();
         if spans == before.latest_spans() && self.past == before.past {
-            follow(&mut self.lines, day, before.day_hits, self.day_hits, terms);
-            return follow(&mut self.lines, window, before.window.hits, self.window.hits, terms);
+            return edit(&mut self.lines, |lines| {
+                follow(lines, day, before.day_hits, self.day_hits, terms);
+                follow(lines, window, before.window.hits, self.window.hits, terms);
+            });
         }
         let (mut lines, earlier) = (self.all_lines(), before.totals());
         for (span, hits) in self.totals() {
@@ -220,7 +222,6 @@ impl Account {
         let (totals, latest) = (self.totals(), self.latest_spans());
         lines.retain(|line| totals.contains_key(&line.span));
         self.lines = lines.extract_if(.., |line| latest.contains(&line.span)).collect();
-        self.lines.shrink_to_fit();
         self.past_lines = (!lines.is_empty()).then(|| Line::pack(&lines).into());
     }
 }

@@ -4,23 +4,30 @@
 //! is what a bill reads, and only a refund lowers it. Denied hits are in neither.
 
 mod credits;
+mod expiring;
+mod grants;
 mod history;
 mod lines;
 mod notice;
 mod redating;
+mod refund;
+mod rollover;
 mod window;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use self::credits::{GRANTS_MAX, Grant, Grants, TopUpConflict};
+pub use self::credits::{GRANTS_MAX, TopUpError};
+pub use self::expiring::{EXPIRIES_MAX, Expiring};
+pub use self::grants::{Grant, Grants};
 pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
 pub use self::lines::{Line, Span, Terms};
 pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
 pub use self::redating::Redating;
+pub use self::rollover::Rollover;
 use super::Outcome;
 use crate::charge::{Charge, HITS_MAX};
-use crate::limit::{Day, Quota, QuotaSource};
+use crate::limit::{Day, Quota, QuotaSource, Thresholds};
 use crate::time::{LogTime, Now, Wall};
 
 /// How long a counter's history is kept at least.
@@ -50,11 +57,17 @@ pub struct Account {
     pub keeps_books: bool,
     /// The highest limit under which a denial was noted.
     pub denied_limit: Option<u64>,
-    /// The highest threshold that was noted, in percent.
-    pub threshold: u8,
-    /// The noted threshold of each other limit in this window: a client's keys may differ in tier.
-    pub other_thresholds: Vec<(u64, u8)>,
-    /// The sum of the top-ups.
+    /// The limit's own thresholds, as of the latest charge.
+    pub thresholds: Option<Thresholds>,
+    /// A bit for each threshold that was noted. The highest is that of the whole quota.
+    pub noted: u8,
+    /// The noted thresholds of each other limit in this window: a client's keys may differ in tier.
+    pub other_thresholds: Box<[(u64, u8)]>,
+    /// Present if unused hits roll over.
+    pub rollover: Option<Box<Rollover>>,
+    /// The packed [`Expiring`] credits. The hits that they have paid are not in `hits`.
+    pub expiring: Option<Arc<[u8]>>,
+    /// The sum of the top-ups that do not expire.
     pub granted: i64,
     /// The part of `hits` that a starting balance has paid. Top-ups pay the rest.
     pub start_spent: u64,
@@ -73,15 +86,15 @@ pub struct Account {
     /// The packed [`History`] of earlier windows and dates.
     pub past: Option<Arc<[u8]>>,
     /// The lines of the latest window and date.
-    pub lines: Vec<Line>,
+    pub lines: Box<[Line]>,
     /// The packed lines of earlier ones.
     pub past_lines: Option<Arc<[u8]>>,
     /// Without metering: `hits` at the start of each day of the running week or month.
-    pub hits_before_day: Vec<u64>,
+    pub hits_before_day: Box<[u64]>,
     /// The latest top-ups.
     pub grants: Option<Arc<Grants>>,
     /// Undelivered notices, oldest first.
-    pub notices: Vec<Notice>,
+    pub notices: Box<[Notice]>,
     /// Notices that gave way to newer ones since the last acknowledgement.
     pub notices_dropped: u32,
     /// The earliest time at which it may be removed.
@@ -130,11 +143,13 @@ impl Account {
         }
         let reset_after =
             if self.is_endless { Duration::ZERO } else { self.window.ends.since(now.epoch) };
-        // Callers derive the limit of credits from `after` and `remaining`, so debt is left out.
-        let after = match self.is_endless {
+        let capacity = if self.expiring.is_some() { self.capacity(quota.limit) } else { capacity };
+        // Callers derive the limit of a balance from `after` and `remaining`, so debt is left out.
+        let after = match quota.has_balance() {
             true => self.hits.min(capacity).saturating_sub(self.hits_at_top_up),
             false => self.hits,
         };
+        let after = after.saturating_add(self.expiring_used());
         Outcome {
             over,
             before,
@@ -150,8 +165,9 @@ impl Account {
         self.use_limit(quota);
         if self.counts(quota) {
             self.note_day(quota, now);
-            self.hits = self.hits.saturating_add(hits);
-            self.pay_from_start(self.limit, hits);
+            let lasting = self.pay_from_expiring(hits, now.epoch);
+            self.hits = self.hits.saturating_add(lasting);
+            self.pay_from_start(self.limit, lasting);
         }
         if quota.is_metered || self.window.hits > 0 {
             let today = Day::at(now.epoch, quota.period.utc_offset);
@@ -166,40 +182,6 @@ impl Account {
         self.note_thresholds(now.epoch);
     }
 
-    /// Undoes a charge of `hits` at `charged_at`, also if its window has closed since.
-    pub(super) fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now) {
-        let is_running = charged_at.epoch >= self.window.starts;
-        if (is_running || self.is_endless) && self.cleared_at < charged_at.log && self.counts(quota)
-        {
-            self.give_back(hits);
-        }
-        let reached = self.reached_threshold();
-        let is_undone = |it: &Notice| it.at >= charged_at.epoch && it.threshold > Some(reached);
-        if self.notices.iter().any(is_undone) {
-            self.notices.retain(|notice| !is_undone(notice));
-            self.threshold = reached;
-            self.denied_limit = None;
-        }
-        let day = Day::at(charged_at.epoch, quota.period.utc_offset);
-        if is_running && self.window.hits > 0 {
-            let has_day =
-                self.keeps_books && self.hits_of_days(self.window.first_day..=day) >= hits;
-            return self.unmeter(hits, if has_day { day } else { self.day });
-        }
-        if !quota.is_metered {
-            return;
-        }
-        let lower = |window: &mut WindowTotal| {
-            if (window.starts..window.ends).contains(&charged_at.epoch) {
-                window.hits = window.hits.saturating_sub(hits);
-            }
-        };
-        let closed = self.notices.iter_mut().filter(|notice| notice.threshold.is_none());
-        closed.for_each(|notice| lower(&mut notice.window));
-        self.edit_past(|past| past.windows.iter_mut().for_each(lower));
-        self.unmeter_days(hits, day);
-    }
-
     /// Gives the limit's own hits back. Credits from top-ups stay as they are, and so do the totals.
     pub(super) fn reset(&mut self, now: Now) {
         if self.is_endless {
@@ -207,7 +189,8 @@ impl Account {
             let bought = self.hits.saturating_sub(own);
             self.granted = self.granted.saturating_sub_unsigned(bought);
         }
-        self.give_back(self.hits);
+        self.reset_expiring();
+        self.give_back(self.hits, now.epoch);
         self.rearm_notices();
         self.cleared_at = now.log;
     }
@@ -237,7 +220,8 @@ impl Account {
 
     /// Whether it allows the same as a new counter.
     pub(super) fn is_unused(&self, now: Now) -> bool {
-        self.hits == 0 && self.granted == 0 || !self.is_endless && now.epoch >= self.window.ends
+        self.hits == 0 && self.granted == 0 && self.expiring.is_none()
+            || !self.is_endless && now.epoch >= self.window.ends
     }
 
     /// Whether storing it would keep nothing.
@@ -245,12 +229,20 @@ impl Account {
         (self.hits, self.granted, self.window.hits, self.day_hits) == (0, 0, 0, 0)
             && self.past.is_none()
             && self.grants.is_none()
+            && self.rolled_over() == 0
             && self.denied_limit.is_none()
             && self.notices.is_empty()
     }
 
-    /// When its window must be closed, or else when it may be removed.
+    /// When [`Self::sweep`] has something to do.
     pub(crate) fn due_at(&self) -> Option<Wall> {
+        let expiry =
+            self.expiring.as_ref().and_then(|_| Some(self.expiring().upcoming().next()?.0));
+        self.ends_at().into_iter().chain(expiry).min()
+    }
+
+    /// When its window must be closed, or else when it may be removed.
+    fn ends_at(&self) -> Option<Wall> {
         let WindowTotal { starts, ends, hits, .. } = self.window;
         if hits > 0 {
             return Some(ends);
@@ -258,9 +250,10 @@ impl Account {
         let kept = match &self.past {
             _ if self.is_endless || !self.notices.is_empty() => return None,
             // The next window may have to carry hits of this one.
-            None => ends.since(starts),
-            Some(_) => {
-                let windows = self.history().windows;
+            None if self.rollover.is_none() => ends.since(starts),
+            _ => {
+                let mut windows = self.history().windows;
+                windows.extend(self.rollover.as_ref().map(|_| self.window));
                 let longest = windows.iter().map(|it| it.ends.since(it.starts)).max();
                 KEPT_MIN.max(longest.unwrap_or_default().saturating_mul(WINDOWS_MAX as u32))
             }
@@ -270,14 +263,17 @@ impl Account {
 
     /// Does what is due, and returns whether the counter stays.
     pub(crate) fn sweep(&mut self, now: Wall) -> bool {
-        if self.window.hits > 0 {
+        if self.expire(now) {
+            self.note_thresholds(now);
+        }
+        if self.window.hits > 0 || self.is_endless {
             self.close(now);
             return true;
         }
         // The clock has jumped and may be wrong, so history gets time for the repair.
         let is_late = self.due_at().is_some_and(|due| now.since(due) > SWEEP_DELAY_MAX);
         self.kept_until = now.plus(KEPT_MIN);
-        is_late && self.past.is_some()
+        is_late && (self.past.is_some() || self.rollover.is_some())
     }
 
     /// Bytes that it holds.
@@ -287,56 +283,13 @@ impl Account {
             + self.past.as_deref().map_or(0, |past| shared(past.len()))
             + self.past_lines.as_deref().map_or(0, |past| shared(past.len()))
             + self.grants.as_deref().map_or(0, |all| shared(all.bytes()))
+            + self.expiring.as_deref().map_or(0, |all| shared(all.len()))
+            + self.rollover.as_deref().map_or(0, size_of_val)
+            + self.thresholds.as_ref().map_or(0, |_| shared(Thresholds::MAX * size_of::<u64>()))
             + size_of_val(&*self.lines)
             + size_of_val(&*self.hits_before_day)
             + size_of_val(&*self.notices)
             + size_of_val(&*self.other_thresholds)
-    }
-
-    fn refund(&mut self, quota: &Quota, hits: u64, now: Now) {
-        if self.counts(quota) {
-            if hits > self.hits {
-                self.cleared_at = now.log;
-            }
-            self.give_back(hits);
-        }
-        self.unmeter(hits, self.day);
-    }
-
-    /// Lowers the hits that count against the limit. The latest ones return to the credits that
-    /// have paid them.
-    fn give_back(&mut self, hits: u64) {
-        self.hits = self.hits.saturating_sub(hits);
-        let to_start = self.start_paid_until.saturating_sub(self.hits);
-        self.start_spent = self.start_spent.saturating_sub(to_start).min(self.hits);
-        let marks = [&mut self.hits_at_top_up, &mut self.start_paid_until];
-        for mark in marks.into_iter().chain(&mut self.hits_before_day) {
-            *mark = self.hits.min(*mark);
-        }
-    }
-
-    /// Lowers the totals of the running window. A closed one may have been billed.
-    fn unmeter(&mut self, hits: u64, day: Day) {
-        let hits = hits.min(self.window.hits);
-        self.window.hits -= hits;
-        self.unmeter_days(hits, day);
-    }
-
-    /// Takes hits from the totals of `from`, and then of the dates before it.
-    fn unmeter_days(&mut self, mut hits: u64, from: Day) {
-        let mut lower = |total: &mut u64| {
-            let taken = hits.min(*total);
-            (*total, hits) = (*total - taken, hits - taken);
-            hits
-        };
-        if from >= self.day && lower(&mut self.day_hits) == 0 {
-            return;
-        }
-        self.edit_past(|past| {
-            for (_, total) in past.days.iter_mut().rev().filter(|(day, _)| *day <= from) {
-                lower(total);
-            }
-        });
     }
 
     /// An unlimited tier leaves the credits for later.
@@ -345,7 +298,17 @@ impl Account {
     }
 }
 
+/// Changes a list that is stored without spare capacity.
+fn edit<T, R>(list: &mut Box<[T]>, change: impl FnOnce(&mut Vec<T>) -> R) -> R {
+    let mut all = std::mem::take(list).into_vec();
+    let result = change(&mut all);
+    *list = all.into();
+    result
+}
+
 #[cfg(test)]
 mod books_tests;
+#[cfg(test)]
+mod plans_tests;
 #[cfg(test)]
 mod tests;

@@ -3,8 +3,8 @@
 //! A notice is recorded by the charge that causes it, and stays until it is acknowledged. So it is
 //! as durable as the hits, and any node can deliver it.
 
-use super::{Account, WindowTotal};
-use crate::limit::{AppliedQuota, Quota, QuotaNumbers, Storage};
+use super::{Account, WindowTotal, edit};
+use crate::limit::{AppliedQuota, Portion, Quota, QuotaNumbers, Storage, Thresholds};
 use crate::time::Wall;
 
 /// Notices that one counter keeps: five days of a daily window. The oldest gives way.
@@ -13,18 +13,16 @@ pub const NOTICES_MAX: usize = 16;
 /// Other limits whose thresholds a counter remembers.
 pub const OTHER_THRESHOLDS_MAX: usize = 4;
 
-/// The shares of a quota, in percent, whose crossing is a notice.
-const THRESHOLDS: [u8; 2] = [80, EXHAUSTED];
-
-const EXHAUSTED: u8 = 100;
+/// The threshold of a limit that has none of its own. The whole quota is always one.
+const DEFAULT: Portion = Portion::known_percent(80);
 
 /// An event of one counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Notice {
     /// When it happened. Unique among the counter's notices.
     pub at: Wall,
-    /// The threshold that was reached, in percent; `None` if the window has closed.
-    pub threshold: Option<u8>,
+    /// The threshold that was reached; `None` if the window has closed.
+    pub threshold: Option<Portion>,
     /// The window, with the hits that count against the quota, or with its final total.
     pub window: WindowTotal,
     /// The quota at that time; `None` if it was unlimited.
@@ -32,9 +30,12 @@ pub struct Notice {
 }
 
 impl Notice {
+    /// The bit of [`Account::noted`] for the whole quota.
+    pub const EXHAUSTED: u8 = 1 << Thresholds::MAX;
+
     /// Whether a denial caused it, before the hits had reached the quota.
     pub fn is_denial(&self) -> bool {
-        self.threshold == Some(EXHAUSTED)
+        self.threshold == Some(Portion::ALL)
             && self.quota.is_some_and(|quota| quota == 0 || self.window.hits < quota)
     }
 }
@@ -46,16 +47,16 @@ impl Account {
         let fits = self.hits.saturating_add(hits) <= self.capacity(quota.limit);
         // Strangers without any quota must not fill the store.
         let may_store = !self.is_blank() || quota.limit > 0 && quota.storage == Storage::Durable;
-        let is_first = self.threshold < EXHAUSTED && self.denied_limit < Some(quota.limit);
+        let is_first = self.noted < Notice::EXHAUSTED && self.denied_limit < Some(quota.limit);
         if self.keeps_books && self.notifies && !fits && may_store && is_first {
             self.denied_limit = Some(quota.limit);
-            self.note(Some(EXHAUSTED), self.used(), now);
+            self.note(Some(Portion::ALL), self.used(), now);
         }
     }
 
     pub(super) fn rearm_notices(&mut self) {
-        self.threshold = 0;
-        self.other_thresholds = Vec::new();
+        self.noted = 0;
+        self.other_thresholds = Box::default();
         self.denied_limit = None;
     }
 
@@ -68,8 +69,7 @@ impl Account {
 
     /// Removes the notice of this time.
     pub(crate) fn acknowledge(&mut self, at: Wall) {
-        self.notices.retain(|notice| notice.at != at);
-        self.notices.shrink_to_fit();
+        edit(&mut self.notices, |all| all.retain(|notice| notice.at != at));
         self.notices_dropped = 0;
     }
 
@@ -81,46 +81,94 @@ impl Account {
         if self.limit == limit {
             return;
         }
-        let left = std::mem::replace(&mut self.limit, limit).zip(Some(self.threshold));
-        self.threshold = self.threshold.min(self.reached_threshold());
-        let others = &mut self.other_thresholds;
-        if let Some(at) = others.iter().position(|(other, _)| Some(*other) == limit) {
-            self.threshold = self.threshold.max(others.remove(at).1);
-        }
-        others.extend(left.filter(|(_, threshold)| *threshold > 0));
-        others.drain(..others.len().saturating_sub(OTHER_THRESHOLDS_MAX));
+        let left = std::mem::replace(&mut self.limit, limit).zip(Some(self.noted));
+        self.noted &= self.reached_thresholds();
+        edit(&mut self.other_thresholds, |others| {
+            if let Some(at) = others.iter().position(|(other, _)| Some(*other) == limit) {
+                self.noted |= others.remove(at).1;
+            }
+            others.extend(left.filter(|(_, noted)| *noted > 0));
+            others.drain(..others.len().saturating_sub(OTHER_THRESHOLDS_MAX));
+        });
     }
 
-    /// The highest threshold that the hits have reached.
-    pub(super) fn reached_threshold(&self) -> u8 {
+    /// Takes the limit's thresholds. Those that it had before stay noted.
+    pub(crate) fn use_thresholds(&mut self, thresholds: Option<&Thresholds>) {
+        if self.thresholds.as_ref() == thresholds {
+            return;
+        }
+        let earlier: Vec<_> = self.each_threshold().collect();
+        self.thresholds = thresholds.cloned();
+        let moves: Vec<_> = (self.each_threshold())
+            .filter_map(|(to, one)| Some((earlier.iter().find(|it| it.1 == one)?.0, to)))
+            .collect();
+        let others = self.other_thresholds.iter_mut().map(|(_, noted)| noted);
+        for noted in others.chain([&mut self.noted]) {
+            *noted = moves.iter().filter(|(from, _)| *noted & from != 0).map(|(_, to)| to).sum();
+        }
+    }
+
+    /// The bits of the thresholds that the hits have reached.
+    pub(super) fn reached_thresholds(&self) -> u8 {
         let Some(quota) = self.quota().filter(|quota| *quota > 0) else { return 0 };
-        let percent = u128::from(self.used()) * 100 / u128::from(quota);
-        THRESHOLDS.into_iter().rfind(|threshold| percent >= (*threshold).into()).unwrap_or(0)
+        let used = self.used();
+        let reached = self.each_threshold().filter(|(_, it)| used >= reached_at(*it, quota));
+        reached.map(|(bit, _)| bit).sum()
     }
 
     /// Records each threshold that the hits have reached since the last call.
     pub(super) fn note_thresholds(&mut self, now: Wall) {
-        let (before, reached) = (self.threshold, self.reached_threshold());
-        for threshold in THRESHOLDS.into_iter().filter(|it| before < *it && *it <= reached) {
-            self.note(Some(threshold), self.used(), now);
-            // One early request that was too large must not hide the real end.
-            self.denied_limit = None;
+        let new = self.reached_thresholds() & !self.noted;
+        if new == 0 {
+            return;
         }
-        self.threshold = before.max(reached);
+        let mut all: Vec<_> = self.each_threshold().filter(|(bit, _)| new & bit != 0).collect();
+        all.sort_by_key(|(_, threshold)| reached_at(*threshold, self.quota().unwrap_or(0)));
+        for (_, threshold) in all {
+            self.note(Some(threshold), self.used(), now);
+        }
+        // One early request that was too large must not hide the real end.
+        self.denied_limit = None;
+        self.noted |= new;
     }
 
-    pub(super) fn note(&mut self, threshold: Option<u8>, hits: u64, now: Wall) {
+    /// Removes the notices since `charged_at` whose thresholds an undone charge no longer reaches.
+    pub(super) fn retract_notices(&mut self, charged_at: Wall) {
+        let reached = self.reached_thresholds();
+        let unreached: Vec<_> =
+            self.each_threshold().filter(|(bit, _)| reached & bit == 0).collect();
+        let is_undone = |notice: &Notice| {
+            notice.at >= charged_at && unreached.iter().any(|(_, it)| notice.threshold == Some(*it))
+        };
+        if self.notices.iter().any(is_undone) {
+            edit(&mut self.notices, |all| all.retain(|notice| !is_undone(notice)));
+            self.noted = reached;
+            self.denied_limit = None;
+        }
+    }
+
+    /// Each threshold with its bit.
+    fn each_threshold(&self) -> impl Iterator<Item = (u8, Portion)> {
+        let default = self.thresholds.is_none().then_some(DEFAULT);
+        let own = self.thresholds.iter().flat_map(Thresholds::iter).chain(default);
+        own.enumerate().map(|(at, it)| (1 << at, it)).chain([(Notice::EXHAUSTED, Portion::ALL)])
+    }
+
+    pub(super) fn note(&mut self, threshold: Option<Portion>, hits: u64, now: Wall) {
         if !self.notifies {
             return;
         }
         let next = self.notices.last().map(|last| last.at.as_nanos().saturating_add(1));
         let at = now.max(Wall::from_nanos(next.unwrap_or(0)));
-        if self.notices.len() >= NOTICES_MAX {
-            self.notices.remove(0);
-            self.notices_dropped = self.notices_dropped.saturating_add(1);
-        }
+        let dropped = u8::from(self.notices.len() >= NOTICES_MAX);
+        self.notices_dropped = self.notices_dropped.saturating_add(dropped.into());
         let window = WindowTotal { hits, ..self.window };
-        self.notices.reserve_exact(1);
-        self.notices.push(Notice { at, threshold, window, quota: self.quota() });
+        let notice = Notice { at, threshold, window, quota: self.quota() };
+        self.notices = self.notices.iter().copied().skip(dropped.into()).chain([notice]).collect();
     }
+}
+
+/// The used hits at which a threshold is reached. One in hits counts those that remain.
+fn reached_at(threshold: Portion, quota: u64) -> u64 {
+    threshold.hits().map_or_else(|| threshold.of(quota), |left| quota.saturating_sub(left).max(1))
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Account, WindowTotal};
+use super::{Account, WindowTotal, edit};
 use crate::limit::{Day, Quota};
 use crate::time::{Now, Wall, saturating_nanos};
 
@@ -81,9 +81,11 @@ impl Account {
         self.window = window;
         self.set_past(history);
         self.redate_lines(first_moved.unwrap_or(window.starts));
-        self.hits_before_day = Vec::new();
+        self.hits_before_day = Box::default();
         self.cleared_at = self.cleared_at.min(now.log);
-        self.notices.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
+        edit(&mut self.notices, |all| {
+            all.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
+        });
         for notice in self.notices.iter_mut().filter(|it| it.window.ends > now.epoch) {
             notice.window = WindowTotal { hits: notice.window.hits, ..window };
         }

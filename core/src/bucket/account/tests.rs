@@ -34,8 +34,12 @@ fn totals(account: &Account) -> Vec<u64> {
     account.history().windows.iter().map(|window| window.hits).collect()
 }
 
-pub(super) fn thresholds(account: &Account) -> Vec<Option<u8>> {
-    account.notices.iter().map(|notice| notice.threshold).collect()
+pub(super) fn grant(id: u64, name: &str, hits: i64) -> Grant {
+    Grant { id, name: name.into(), hits, ..Grant::default() }
+}
+
+pub(super) fn thresholds(account: &Account) -> Vec<Option<u64>> {
+    account.notices.iter().map(|notice| notice.threshold?.percent()).collect()
 }
 
 #[test]
@@ -80,9 +84,9 @@ fn each_threshold_is_noted_once_for_each_quota() {
 fn top_up_applies_once_and_outlasts_windows() {
     let (mut account, quota) = (Account::default(), credits(5));
     hit(&mut account, &quota, 5, 31);
-    assert_eq!(account.top_up(&quota, 1, "a", 10, noon(32)), Ok(true));
-    assert_eq!(account.top_up(&quota, 1, "a", 10, noon(32)), Ok(false));
-    assert_eq!(account.top_up(&quota, 1, "a", 11, noon(32)), Err(TopUpConflict));
+    assert_eq!(account.top_up(&quota, &grant(1, "a", 10), noon(32)), Ok(true));
+    assert_eq!(account.top_up(&quota, &grant(1, "a", 10), noon(32)), Ok(false));
+    assert_eq!(account.top_up(&quota, &grant(1, "a", 11), noon(32)), Err(TopUpError::Conflict));
     hit(&mut account, &quota, 3, 70);
     assert_eq!((account.balance(5), account.used(), account.quota()), (7, 3, Some(10)));
     assert!(hit(&mut account, &quota, 8, 4_000).over);
@@ -122,7 +126,7 @@ fn keys_of_different_tiers_repeat_no_threshold() {
     for quota in [&pro, &free].repeat(10) {
         hit(&mut account, quota, 1, 30);
     }
-    let noted = account.notices.iter().filter_map(|it| it.quota.zip(it.threshold));
+    let noted = account.notices.iter().filter_map(|it| it.quota.zip(it.threshold?.percent()));
     assert_eq!(Vec::from_iter(noted), [(10, 80), (10, 100), (20, 80), (20, 100)]);
 }
 

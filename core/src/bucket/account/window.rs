@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::{Account, DAYS_MAX, WindowTotal};
+use super::{Account, DAYS_MAX, WindowTotal, edit};
 use crate::limit::{Alignment, Day, Quota, Unit};
 use crate::time::{Now, Wall};
 
@@ -17,17 +17,22 @@ impl Account {
         if quota.keeps_books {
             self.open_books(quota);
         }
+        self.expire(now.epoch);
+        if quota.rollover.is_some() {
+            self.rollover.get_or_insert_default();
+        }
         if now.epoch < self.window.ends {
             return;
         }
         self.close(now.epoch);
         let (next, offset) = (quota.window_at(now.epoch), quota.period.utc_offset);
         if !self.is_endless {
+            self.roll_over(quota, next.start);
             self.hits = self.carried_hits(quota, &next);
-            let threshold = self.threshold.min(self.reached_threshold());
+            let noted = self.noted & self.reached_thresholds();
             self.rearm_notices();
-            self.threshold = threshold;
-            self.hits_before_day = Vec::new();
+            self.noted = noted;
+            self.hits_before_day = Box::default();
         }
         let starts = next.start.max(self.window.ends);
         let is_midnight = starts == next.start && quota.window.alignment() != Alignment::Epoch;
@@ -42,7 +47,7 @@ impl Account {
             let today = Day::at(now.epoch, quota.period.utc_offset);
             let days = today.0.saturating_sub(self.window.first_day.0).min(DAYS_MAX - 1) + 1;
             let length = self.hits_before_day.len().max(days.into());
-            self.hits_before_day.resize(length, self.hits);
+            edit(&mut self.hits_before_day, |days| days.resize(length, self.hits));
         }
     }
 

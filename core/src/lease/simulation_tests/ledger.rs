@@ -74,6 +74,7 @@ impl Ledger {
             shadow: false,
             quota_mode: false,
             tier: None,
+            thresholds: None,
         }
     }
 

@@ -1,9 +1,11 @@
 //! The commands on durable counters whose effect each feature level must keep.
 
 use tollgate_core::bill::{BillId, BillKind, BillTag};
+use tollgate_core::bucket::Grant;
+use tollgate_core::limit::{Overflow, Portion, Thresholds};
 
 use super::*;
-use crate::meta::{LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_ONE_REFUND};
+use crate::meta::{LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_ONE_REFUND, LEVEL_OF_PLANS};
 
 /// A metered month and credits, with top-ups, notices and a deletion.
 pub(super) fn commands(level: u32) -> Vec<Command> {
@@ -34,13 +36,51 @@ pub(super) fn commands(level: u32) -> Vec<Command> {
     let each = |charges| Command::Charge { charges, atomicity: Atomicity::Independent };
     let (name, books) =
         if keeps_books { ("payment".into(), books(&month)) } else { Default::default() };
+    let plans = if level >= LEVEL_OF_PLANS { plans(&month, &credits) } else { Vec::new() };
     let all = [
-        Command::TopUp { op: Box::new(credits.clone()), id: 9, name, hits: 5 },
+        Command::TopUp {
+            op: Box::new(credits.clone()),
+            grant: Grant { id: 9, name, hits: 5, ..Grant::default() },
+        },
         each(vec![month, shadow, credits, deleted]),
         each(vec![refused]),
         Command::UpdateAccounts { updates },
     ];
-    all.into_iter().chain(books).collect()
+    all.into_iter().chain(books).chain(plans).collect()
+}
+
+/// Credits that expire, a divided cost and estimate, thresholds, a rollover and a value too many.
+fn plans(month: &ChargeOp, credits: &ChargeOp) -> Vec<Command> {
+    let portions: Vec<_> =
+        Portion::from_percent(50).into_iter().chain(Portion::from_hits(3)).collect();
+    let op = |like: &ChargeOp, high, low, quota| ChargeOp {
+        key: Key::from_halves(high, low),
+        thresholds: Thresholds::new(&portions),
+        quota,
+        ..like.clone()
+    };
+    let first =
+        Quota { overflow: Overflow::First, rollover: portions.first().copied(), ..month.quota };
+    let second = Quota { overflow: Overflow::Second, ..credits.quota };
+    let pair = [op(month, 50, 1, first), op(credits, 51, 1, second)]
+        .map(|op| ChargeOp { charge: Charge::Hits(12), ..op });
+    let expires = Some(Wall::from_nanos(1_800_000_000_000_000_000));
+    let grant = Grant { id: 1, name: "trial".into(), hits: 5, expires, ..Grant::default() };
+    let values = (1..3).map(|low| op(month, 52, low, Quota { values_max: 1, ..month.quota }));
+    let holds =
+        pair.iter().map(|op| HoldOp { op: op.clone(), is_fixed: true, name: Some("month".into()) });
+    vec![
+        Command::TopUp { op: Box::new(op(credits, 51, 1, credits.quota)), grant },
+        Command::Charge {
+            charges: pair.iter().cloned().chain(values).collect(),
+            atomicity: Atomicity::All,
+        },
+        Command::Admit {
+            id: ReservationId::from_halves(50, 0),
+            holds: holds.collect(),
+            charges: Vec::new(),
+        },
+    ]
 }
 
 /// A denial, an estimated cost, and two released admissions of which one gets its cost later.

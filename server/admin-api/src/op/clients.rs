@@ -164,8 +164,12 @@ pub struct CreditsRequest {
     /// The credits to add; negative to remove some. Required.
     pub amount: i64,
     /// Names this change, such as a payment's ID. A counter applies it once, and remembers its last
-    /// 256 IDs. Required.
+    /// 10,000 IDs. Required.
     pub id: String,
+    /// When the unspent credits expire: a duration such as `90d`, a date, which starts in UTC, or an
+    /// RFC 3339 time. A removal with such a time takes those credits first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires: Option<String>,
 }
 
 /// The body of `POST /v1/usage/delete`. At least one field is required.

@@ -88,6 +88,9 @@ pub struct CreditsChanged {
     pub of: String,
     /// The requested change.
     pub amount: i64,
+    /// When these credits expire, in RFC 3339 format. A repeated call has the time of the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<String>,
     /// The credits that are left now; negative for a debt.
     pub balance: i64,
     /// Whether an earlier call had the same `id`, so that this one changed nothing.
@@ -188,6 +191,9 @@ pub struct CreditBalance {
     pub bought: u64,
     /// The credits that were spent since the counter was created or reset.
     pub spent: u64,
+    /// The credits that have expired unspent since then. Absent if none ever had an expiry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired: Option<u64>,
     /// The labels in the client's record now.
     pub labels: BTreeMap<String, String>,
     /// If `client` is given: the last 256 top-ups from feature level 16 on, oldest first.
@@ -205,6 +211,12 @@ pub struct CreditGrant {
     pub amount: i64,
     /// The time, in RFC 3339 format.
     pub at: String,
+    /// When its unspent credits expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<String>,
+    /// For added credits that expire: those that can still be spent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: Option<u64>,
 }
 
 /// The response of `POST /v1/usage/set-clock`.

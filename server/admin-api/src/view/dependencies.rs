@@ -44,6 +44,9 @@ pub struct Dependency {
     pub window_ms: Option<u64>,
     /// The keys of the counters. Null for records, and for a truncated label.
     pub by: Option<Vec<String>>,
+    /// Whether the counters' limit had `max_values`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub max_values: bool,
     /// The counters' values that name a route, tier or provider, by key.
     pub values: BTreeMap<String, String>,
 }

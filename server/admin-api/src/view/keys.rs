@@ -243,4 +243,13 @@ pub struct UsageRow {
     /// The counted hits beyond the quota, which a settlement or `overdraft` recorded.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub debt: u64,
+    /// The part of `number` that has rolled over from earlier windows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rolled_over: Option<u64>,
+    /// The limits that take its excess on any route.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overflows_to: Vec<String>,
+    /// The limit's own thresholds, such as `50%` used or `1000` remaining.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub thresholds: Vec<String>,
 }

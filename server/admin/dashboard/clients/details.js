@@ -18,9 +18,9 @@ import {
   topUp,
 } from "./dialogs.js";
 import { fetchHistory, historyCard } from "./history.js";
-import { denialTable, isSpent, quotaTable, trailTable } from "./tables.js";
+import { denialTable, grantTable, isSpent, quotaTable, trailTable } from "./tables.js";
 
-/** @import { Child, Context, Decision, Keys, Page, Usage } from "../types.js" */
+/** @import { Balance, Child, Context, Decision, Keys, Page, Usage } from "../types.js" */
 /** @import { Subject } from "./dialogs.js" */
 
 const DENIALS_MAX = 8;
@@ -50,8 +50,13 @@ export default function details(context, name) {
     () => /** @type {Promise<Usage>} */ (call("GET", `usage?${ofClient}`)),
   );
   const history = resource(context, HISTORY_AGE_MAX_MS, () => fetchHistory(name));
+  const credits = resource(
+    context,
+    HISTORY_AGE_MAX_MS,
+    () => /** @type {Promise<{balances: Balance[]}>} */ (call("GET", `usage/balances?${ofClient}`)),
+  );
   const limits = configuredLimits(context);
-  const reload = () => [client, keys, usage].forEach((one) => one.reload());
+  const reload = () => [client, keys, usage, credits].forEach((one) => one.reload());
   const onChange = context.may("operator") && reload;
   const contains = [...name].slice(0, FILTER_CHARS).join("");
   /** @type {(Decision & {id: number})[]} */
@@ -63,7 +68,7 @@ export default function details(context, name) {
     receive({ decisions = [], events = [] }) {
       // Every change is an audit event, on whichever node.
       if (events.some((row) => row.event === "audit")) reload();
-      for (const one of [client, keys, usage, history, limits]) one.refresh();
+      for (const one of [client, keys, usage, credits, history, limits]) one.refresh();
       const own = decisions.filter((row) => clientOf(row) === name);
       denials = [...own.map((row) => ({ ...row, id: count++ })), ...denials].slice(0, DENIALS_MAX);
     },
@@ -83,6 +88,7 @@ export default function details(context, name) {
           limits.value ?? [],
           onChange && ((row) => topUp(name, row, reload)),
         ),
+      credits.value && grantTable(credits.value.balances),
       history.value && limits.value && historyCard(name, history.value, limits.value),
       keys.value && keyCard(name, keys.value, onChange),
       client.value &&
@@ -113,7 +119,7 @@ async function fetchClient(name) {
 function summary(client, usage, onChange) {
   const { name, record } = client;
   const isSuspended = record?.status === "suspended";
-  const state = isSuspended ? "suspended" : usage?.limits.some(isSpent) ? "limited" : "active";
+  const state = isSuspended ? "suspended" : usage && isLimited(usage) ? "limited" : "active";
   const tools = onChange && [
     button("Change tier", "", () => changeTier(client, onChange), "primary"),
     button("Edit", "client", () => editClient(client, onChange)),
@@ -142,6 +148,16 @@ function summary(client, usage, onChange) {
       ),
     [...warnings].map((warning) => el("p", { class: "banner warn" }, capitalize(warning))),
   );
+}
+
+/** A used-up quota denies nothing while a limit that takes its excess has room. @param {Usage} usage */
+function isLimited({ limits }) {
+  /** @param {string} name */
+  const hasRoom = (name) =>
+    limits.some((row) => row.limit === name && (row.unlimited || row.remaining > 0));
+  const spare = limits.flatMap((row) => row.overflows_to ?? []);
+  const spent = limits.filter((row) => isSpent(row) && !spare.includes(row.limit));
+  return spent.some((row) => !row.overflows_to?.every(hasRoom));
 }
 
 /** @param {Record<string, string>} values @returns {Child} */

@@ -164,12 +164,14 @@ export function topUp(client, { limit, remaining, debt = 0 }, then) {
         min: 1,
         max: Number.MAX_SAFE_INTEGER,
       }),
+      field("Expires at the start of this day, in UTC (optional)", "expires", { type: "date" }),
       field("Payment ID", "id", { value: `dashboard-${random}`, required: true }),
       el("p", { class: "note" }, "Credits are added once per ID, so it is safe to submit again."),
     ],
     verb: "Top up",
-    async run({ amount, id }) {
-      const added = await call("POST", "credits", { limit, client, amount: Number(amount), id });
+    async run({ amount, id, expires }) {
+      const change = { amount: Number(amount), id, expires: expires || undefined };
+      const added = await call("POST", "credits", { limit, client, ...change });
       return outcome(
         `${added.repeated ? "Already added" : "Added"} ${number(added.amount)} to ${limit}. ` +
           `The balance is ${number(added.balance)}`,

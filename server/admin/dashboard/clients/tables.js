@@ -1,4 +1,4 @@
-// The tables of one client's page: its quotas, its denied requests and its audit trail.
+// The tables of one client's page: its quotas, its top-ups, its denied requests and its audit trail.
 
 import { el } from "../dom.js";
 import { NONE, capitalize, counterName, number, words } from "../format.js";
@@ -6,9 +6,12 @@ import { callerLabel, reasonLabel } from "../labels.js";
 import { allowance, isConcurrent, isCredits, resetsIn, usedMeter } from "../quota.js";
 import { namedLimit } from "../resource.js";
 import { table } from "../table.js";
-import { badge, button, code, limitLink, time } from "../widgets.js";
+import { badge, button, code, date, limitLink, time } from "../widgets.js";
 
-/** @import { Client, Decision, Limit, Quota, Usage } from "../types.js" */
+/** @import { Balance, Client, Decision, Limit, Quota, Usage } from "../types.js" */
+
+/** Older top-ups are shown only while they have credits that will expire. */
+const GRANTS_MAX = 10;
 
 /** Whether the client has used this quota up. Credits that it never had do not count. @param {Quota} quota */
 export function isSpent(quota) {
@@ -46,7 +49,7 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
     note: is_cut && "Some counters are omitted. Search for them on the Counters page.",
     columns: [
       { title: "Limit", cell: name },
-      { title: "Quota", cell: (row) => allowance(row.number, row) },
+      { title: "Quota", cell: (row) => [allowance(row.number, row), terms(row)] },
       { title: "Used", cell: used },
       {
         title: "Remaining",
@@ -65,6 +68,52 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
     rows,
     key: (row) => `${row.limit} ${row.of}`,
     empty: ["No limit counts by ", code("client"), "."],
+  });
+}
+
+/** What the plan adds to a quota. @param {Quota} row */
+function terms({ rolled_over, overflows_to, thresholds }) {
+  /** @param {string} it */
+  const threshold = (it) => (it.endsWith("%") ? `${it} used` : `${number(Number(it))} left`);
+  const all = [
+    rolled_over && `Includes ${number(rolled_over)} rolled over`,
+    overflows_to && `Then ${overflows_to.join(" or ")}`,
+    thresholds && `Notifies at ${thresholds.map(threshold).join(", ")}`,
+  ];
+  return all.filter(Boolean).map((text) => el("small", { class: "line wrap" }, String(text)));
+}
+
+/** Absent for a client without top-ups. @param {Balance[]} balances */
+export function grantTable(balances) {
+  const all = balances.flatMap(({ limit, of, grants = [] }) =>
+    grants.map((grant) => ({ ...grant, counter: `${limit} ${of}`.trim() })),
+  );
+  if (all.length === 0) return null;
+  all.sort((one, other) => other.at.localeCompare(one.at));
+  const expired = balances.reduce((sum, balance) => sum + (balance.expired ?? 0), 0);
+  const rows = all.filter((row, index) => index < GRANTS_MAX || row.remaining);
+  return table({
+    title: "Top-ups",
+    note: [
+      "Credits that expire are spent first.",
+      expired > 0 && ` ${number(expired)} have expired unspent.`,
+      rows.length < all.length && [" For older top-ups, run ", code("tollgate credits list"), "."],
+    ],
+    columns: [
+      { title: "Added", cell: (row) => date(row.at) },
+      { title: "ID", kind: "text", cell: (row) => code(row.id) },
+      { title: "Limit", kind: "text", cell: (row) => el("bdi", {}, row.counter) },
+      { title: "Credits", kind: "number", cell: (row) => number(row.amount) },
+      {
+        title: "Left",
+        kind: "number",
+        cell: (row) => (row.remaining === undefined ? NONE : number(row.remaining)),
+      },
+      { title: "Expires", cell: (row) => (row.expires_at ? date(row.expires_at) : "Never") },
+    ],
+    rows,
+    key: (row) => `${row.counter} ${row.id}`,
+    empty: "No top-ups yet.",
   });
 }
 

@@ -61,7 +61,7 @@ pub(super) fn near(
             return true;
         }
         let Some(quota) = current_quota(&active, key, watched, now.epoch) else { return false };
-        let shown = limits::with_credits(quota, || ledger.bucket(key));
+        let shown = limits::with_credits(quota, now, || ledger.bucket(key));
         let (number, over) = (shown.burst(), watched.over.total());
         let found =
             ledger.bucket(key).map(|mut bucket| bucket.charge(&quota, Charge::Hits(0), now));

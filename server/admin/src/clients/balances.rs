@@ -1,8 +1,10 @@
 //! Exports the balances of credit counters.
 
+use std::collections::BTreeMap;
+
 use tollgate_admin_api::view::{CreditBalance, CreditBalances, CreditGrant};
 use tollgate_admin_api::{op, usage_csv};
-use tollgate_core::bucket::Grant;
+use tollgate_core::bucket::{Account, Grant};
 use tollgate_core::limit::{Quota, Window};
 use tollgate_service::respond::FullResponse;
 use tollgate_service::snapshot::ActiveConfig;
@@ -46,11 +48,10 @@ fn balance(active: &ActiveConfig, counter: Exported<'_>, has_grants: bool) -> Cr
     // Below feature level 16 too, the starting balance has paid for the first hits.
     let mut migrated = account.clone();
     migrated.open_books(&quota.unwrap_or(Quota::per_window(0, Window::ENDLESS)));
-    let account = if quota.is_some_and(|quota| quota.keeps_books) { &migrated } else { account };
+    migrated.expire(counter.now);
+    let is_migrated = account.keeps_books || quota.is_some_and(|quota| quota.keeps_books);
+    let account = if is_migrated { &migrated } else { account };
     let balance = account.balance(quota.map(|quota| quota.limit).or(account.limit).unwrap_or(0));
-    let named = account.grants().iter().filter(|grant| has_grants && !grant.name.is_empty());
-    let grant =
-        |it: &Grant| CreditGrant { id: it.name.to_string(), amount: it.hits, at: rfc3339(it.at) };
     CreditBalance {
         labels: counter.labels(),
         client: counter.client,
@@ -58,7 +59,27 @@ fn balance(active: &ActiveConfig, counter: Exported<'_>, has_grants: bool) -> Cr
         of: counter.of,
         balance,
         bought: migrated.bought().min(balance.try_into().unwrap_or(0)),
-        spent: account.hits,
-        grants: named.map(grant).collect(),
+        spent: account.spent(),
+        expired: account.expiring.is_some().then(|| account.expiring().expired()),
+        grants: if has_grants { grants(account) } else { Vec::new() },
     }
+}
+
+/// The top-ups that have their IDs. Of those with the same expiry, the oldest are spent first.
+fn grants(account: &Account) -> Vec<CreditGrant> {
+    let mut left: BTreeMap<_, _> = account.expiring().upcoming().collect();
+    let grant = |Grant { name, hits, at, expires, .. }| {
+        let remaining = expires.filter(|_| hits > 0).map(|expires| {
+            let left = left.entry(expires).or_default();
+            let own = hits.unsigned_abs().min(*left);
+            *left -= own;
+            own
+        });
+        let (id, at, expires_at) = (String::from(name), rfc3339(at), expires.map(rfc3339));
+        CreditGrant { id, amount: hits, at, expires_at, remaining }
+    };
+    let named = account.grants().into_iter().rev().filter(|grant| !grant.name.is_empty());
+    let mut all: Vec<_> = named.map(grant).collect();
+    all.reverse();
+    all
 }

@@ -1,27 +1,26 @@
-//! Adds and removes credits, and deletes durable counters.
+//! Adds and removes credits.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tollgate_admin_api::op::{self, CreditsRequest, PurgeRequest};
-use tollgate_admin_api::view::{CreditsChanged, UsageDeleted};
+use tollgate_admin_api::op::{self, CreditsRequest};
+use tollgate_admin_api::view::CreditsChanged;
 use tollgate_auth::{LimitAttribute, RouteLimit};
 use tollgate_config::excerpt;
-use tollgate_core::bucket::{Account, GRANTS_MAX};
-use tollgate_core::command::{AccountAction, AccountUpdate};
+use tollgate_core::bucket::{Account, EXPIRIES_MAX, GRANTS_MAX, Grant, TopUpError};
 use tollgate_core::descriptor::{Descriptor, HITS_MAX, Request};
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
 use tollgate_core::plan::Operation;
-use tollgate_core::store::{Balance, DurableCounter};
-use tollgate_core::text::counted;
+use tollgate_core::store::Balance;
+use tollgate_raft::meta::LEVEL_OF_PLANS;
 use tollgate_registry::TrailEntry;
-use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING, UNKNOWN};
+use tollgate_registry::audit::{self, Action, AuditEvent, UNKNOWN};
 use tollgate_service::decide::DecideError;
-use tollgate_service::ledger::{AccountCursor, CounterName, Groups};
 use tollgate_service::snapshot::{ActiveConfig, RecordUse};
+use tollgate_telemetry::time_format::rfc3339;
 
-use super::ClientHandler;
+use super::{ClientHandler, expiry};
 use crate::counters::{format_entries, format_key, quotas};
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
@@ -32,24 +31,11 @@ use crate::warnings;
 /// The time for which a billing backend may repeat a top-up.
 const ID_KEPT_MIN: Duration = Duration::from_secs(90 * 86_400);
 
-/// Counters that one command deletes.
-const DELETED_PER_COMMAND: usize = 256;
-
 impl Handle<op::ChangeCredits> for ClientHandler<'_> {
     async fn handle(self, op: op::ChangeCredits, call: &Call) -> ApiResult<CreditsChanged> {
         let write = call.write(op.dry_run);
-        let CreditsRequest { limit, client, mut values, amount, id } = op.body;
-        let (active, id) = (self.decider.snapshot(), text("id", id)?);
-        if id.is_empty() {
-            let message = "`id` is required: name this change, so that a retry does not repeat it";
-            return Err(ApiError::bad_request(message));
-        }
-        if !(1..=HITS_MAX).contains(&amount.unsigned_abs()) {
-            let message = format!(
-                "`amount` must be from 1 to {HITS_MAX}, or as much below 0, found {amount}"
-            );
-            return Err(ApiError::bad_request(message));
-        }
+        let (active, grant) = (self.decider.snapshot(), self.grant(&op.body)?);
+        let CreditsRequest { limit, client, mut values, amount, .. } = op.body;
         if !client.is_empty() && values.insert("client".to_owned(), client).is_some() {
             let message = "the client is given twice; remove `client`, or its entry in `values`";
             return Err(ApiError::bad_request(message));
@@ -72,13 +58,15 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
         operation.quota = self.owner_quota(&active, named, &operation, &account);
         let of = format_entries(entries.iter().skip(1));
         let (label, client) = (format!("{limit} {of}"), values.get("client").map(String::as_str));
-        let balance = match write.dry_run {
-            true => self.decider.preview_top_up(&operation, &id, amount).await,
-            false => self.apply_top_up(write, &operation, &label, &id, amount).await,
-        };
-        let balance = balance.map_err(|error| top_up_error(error, &id))?;
+        let mut balance = self.preview_top_up(&operation, account.clone(), &grant)?;
+        if !write.dry_run {
+            let applied = self.apply_top_up(write, &operation, &label, &grant).await;
+            balance = applied.map_err(|error| top_up_error(error, &grant.name))?;
+        }
+        let first = account.grants().into_iter().find(|it| it.id == grant.id);
         if let Some(client) = client.filter(|_| !write.dry_run && !balance.is_repeated) {
-            let detail = format!("{limit} {amount:+} id={} balance={}", quote(&id), balance.hits);
+            let detail =
+                format!("{limit} {amount:+} {} balance={}", describe(&grant), balance.hits);
             let entry = TrailEntry::new(
                 write.actor,
                 Action::CreditsChanged,
@@ -94,6 +82,7 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
             limit,
             of,
             amount,
+            expires_at: first.map_or(grant.expires, |it| it.expires).map(rfc3339),
             balance: balance.hits,
             repeated: balance.is_repeated,
             warnings: stranger.into_iter().chain(forgotten).collect(),
@@ -102,69 +91,46 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
     }
 }
 
-impl Handle<op::DeleteUsage> for ClientHandler<'_> {
-    async fn handle(self, op: op::DeleteUsage, call: &Call) -> ApiResult<UsageDeleted> {
-        let Write { actor, dry_run } = call.write(op.dry_run);
-        let PurgeRequest { limit, client } = op.body;
-        if limit.is_empty() && client.is_empty() {
-            return Err(ApiError::bad_request(
-                "`limit` or `client` is required: select the counters to delete",
-            ));
-        }
-        let active = self.decider.snapshot();
-        let limits = &active.authorization.renames.limits;
-        let is_wanted = |counter: &DurableCounter| {
-            CounterName::parse(&counter.text).is_some_and(|name| {
-                (limit.is_empty() || limits.stored(name.limit) == limits.stored(&limit))
-                    && (client.is_empty() || name.client() == Some(&client))
-            })
-        };
-        let (ledger, mut updates, mut page) = (self.decider.ledger(), Vec::new(), Vec::new());
-        ledger.catch_up(Groups::ALL).await.map_err(DecideError::from)?;
-        let (mut accounts, mut cursor) =
-            (ledger.accounts(Groups::ALL), Some(AccountCursor::default()));
-        while let Some(from) = cursor {
-            cursor = accounts.read(from, is_wanted, &mut page).await.map_err(DecideError::from)?;
-            updates.extend(
-                page.drain(..).map(|(key, _)| AccountUpdate { key, action: AccountAction::Delete }),
-            );
-            tokio::task::yield_now().await;
-        }
-        let deleted = updates.len();
-        if !dry_run {
-            let target = &format!("limit={} client={}", quote(&limit), quote(&client));
-            let log = |log: fn(&AuditEvent<'_>)| {
-                let (action, before) = (Action::CountersPurged, &counted(deleted, "counter"));
-                log(&AuditEvent {
-                    who: actor,
-                    action,
-                    target,
-                    label: target,
-                    before,
-                    after: &NOTHING,
-                });
-            };
-            let deleting = async {
-                for updates in updates.chunks(DELETED_PER_COMMAND) {
-                    self.decider.update_accounts(updates.to_vec()).await?;
-                }
-                Ok::<_, DecideError>(())
-            };
-            audit::track(deleting, |_| true, || log(audit::write_unknown)).await?;
-            log(audit::write);
-            let entry = TrailEntry::new(
-                actor,
-                Action::CountersPurged,
-                target,
-                self.decider.ledger().wall(),
-            );
-            self.registry.note_in_trail(&client, &entry).await;
-        }
-        Ok(UsageDeleted { deleted, dry_run })
-    }
-}
-
 impl ClientHandler<'_> {
+    fn grant(&self, request: &CreditsRequest) -> ApiResult<Grant> {
+        let (id, amount) = (text("id", request.id.clone())?, request.amount);
+        if id.is_empty() {
+            let message = "`id` is required: name this change, so that a retry does not repeat it";
+            return Err(ApiError::bad_request(message));
+        }
+        if !(1..=HITS_MAX).contains(&amount.unsigned_abs()) {
+            let message = format!(
+                "`amount` must be from 1 to {HITS_MAX}, or as much below 0, found {amount}"
+            );
+            return Err(ApiError::bad_request(message));
+        }
+        let expires =
+            request.expires.as_deref().map(|it| expiry::parse(it, self.decider.now().epoch));
+        if expires.is_some() && self.registry.level() < LEVEL_OF_PLANS {
+            return Err(DecideError::FeatureLevel.into());
+        }
+        Ok(self.decider.grant(&id, amount, expires.transpose()?))
+    }
+
+    /// The result that a top-up of `account` would have.
+    fn preview_top_up(
+        &self,
+        Operation { quota, .. }: &Operation<'_>,
+        mut account: Account,
+        grant: &Grant,
+    ) -> ApiResult<Balance> {
+        let now = self.decider.now();
+        expiry::check(grant, &account, now.epoch)?;
+        match account.top_up(quota, grant, now) {
+            Ok(is_new) => Ok(Balance { hits: account.balance(quota.limit), is_repeated: !is_new }),
+            Err(TopUpError::Conflict) => Err(top_up_error(DecideError::Conflict, &grant.name)),
+            Err(TopUpError::TooManyExpiries) => Err(ApiError::conflict(format!(
+                "this counter has unspent credits that expire at {EXPIRIES_MAX} different times; \
+                 use one of those times, such as the end of a month"
+            ))),
+        }
+    }
+
     async fn read_account(&self, operation: &Operation<'_>) -> Result<Account, DecideError> {
         let ledger = self.decider.ledger().read_operations(std::slice::from_ref(operation)).await?;
         Ok(ledger.bucket(operation.key).and_then(|it| it.account().cloned()).unwrap_or_default())
@@ -201,15 +167,15 @@ impl ClientHandler<'_> {
         write: Write<'_>,
         operation: &Operation<'_>,
         label: &str,
-        id: &str,
-        amount: i64,
+        grant: &Grant,
     ) -> Result<Balance, DecideError> {
+        let amount = grant.hits;
         let log = |log: fn(&AuditEvent<'_>), before: &str, after: &str| {
             let (action, target) = (Action::CreditsChanged, &format_key(operation.key));
-            let after = &format!("{after} amount={amount:+} id={}", quote(id));
+            let after = &format!("{after} amount={amount:+} {}", describe(grant));
             log(&AuditEvent { who: write.actor, action, target, label, before: &before, after });
         };
-        let (top_up, unknown) = (self.decider.top_up(operation, id, amount), || {
+        let (top_up, unknown) = (self.decider.top_up(operation, grant.clone()), || {
             log(audit::write_unknown, UNKNOWN, UNKNOWN);
         });
         let balance = audit::track(top_up, |error| error.may_be_executed(), unknown).await?;
@@ -234,10 +200,17 @@ impl ClientHandler<'_> {
     }
 }
 
+/// The ID and the expiry, for the audit log.
+fn describe(grant: &Grant) -> String {
+    let expires = grant.expires.map(|at| format!(" expires={}", rfc3339(at)));
+    format!("id={}{}", quote(&grant.name), expires.unwrap_or_default())
+}
+
 fn top_up_error(error: DecideError, id: &str) -> ApiError {
     match error {
         DecideError::Conflict => ApiError::conflict(format!(
-            "the ID `{}` was already used for another amount in this counter; choose a new ID",
+            "the ID `{}` was already used for another amount or expiry in this counter; choose a \
+             new ID",
             excerpt(id)
         )),
         other => other.into(),

@@ -3,10 +3,12 @@
 mod balances;
 mod clock;
 mod credits;
+mod expiry;
 mod export;
 mod history;
 #[cfg(test)]
 mod model_tests;
+mod purge;
 mod request;
 
 use tollgate_admin_api::op::{self, UpdateClientRequest};

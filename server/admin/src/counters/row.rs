@@ -44,7 +44,7 @@ pub(crate) fn build(
                 .named_limit_of(operation)
                 .is_some_and(|it| it.is_per_identity() || !it.tiers.is_empty());
         let found = peek(slot.bucket, &quota, now);
-        let quota = limits::with_credits(quota, || Some(slot.bucket.clone()));
+        let quota = limits::with_credits(quota, now, || Some(slot.bucket.clone()));
         let row: Option<LimitRow> = operation.limit.map(|limit| {
             let domain = parsed.as_ref().map_or("", |(domain, _)| domain);
             limits::row_with_quota(domain, limit, &quota)

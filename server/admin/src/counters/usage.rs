@@ -20,7 +20,7 @@ use tollgate_telemetry::time_format::seconds;
 use super::quotas::{self, Caller, Owner};
 use super::{CounterHandler, Search, format_entries, label_contains};
 use crate::error::{ApiError, ApiResult};
-use crate::limits::{Reading, has_response_cost, with_credits};
+use crate::limits::{Reading, has_response_cost, overflows_to, with_credits};
 use crate::request::{ROWS_MAX, parse_counter_key};
 use crate::warnings;
 
@@ -98,7 +98,7 @@ pub(crate) async fn page(
             single_usage(counters, &always, &identity, caller, &mut usage.warnings).await?;
         usage.limits.splice(0..0, single);
     }
-    mark_response_costs(&active, &mut usage.limits);
+    add_settings(&active, &mut usage.limits);
     if client.and_then(|it| active.authorization.client(it)).is_some_and(|it| it.is_suspended) {
         usage.warnings.push("the client is suspended, so its requests are denied".to_owned());
     }
@@ -165,7 +165,9 @@ async fn single_usage(
         let ledger = ledger.map_err(DecideError::from)?;
         // An unlimited limit has no operation.
         for (operation, found) in previewed.plan.operations.iter().zip(&previewed.current) {
-            let quota = with_credits(operation.quota, || ledger.bucket(operation.key));
+            let quota = with_credits(operation.quota, counters.decider.now(), || {
+                ledger.bucket(operation.key)
+            });
             let is_shadow = operation.limit.is_some_and(|it| it.shadow);
             // A live counter may reveal another quota: that of a JWT's tier, or of an older key.
             let live = caller
@@ -197,16 +199,30 @@ async fn single_usage(
                 debt: state.debt,
                 shadow: is_shadow || active.responses.modes.shadow,
                 unlimited: quota.is_unlimited(),
+                rolled_over:
+                    quota.rollover.map(|_| quota.limit.saturating_sub(operation.quota.limit)),
+                ..UsageRow::default()
             }));
         }
     }
     Ok(rows)
 }
 
-fn mark_response_costs(active: &ActiveConfig, rows: &mut [UsageRow]) {
+/// Adds what the file says about each row's limit.
+fn add_settings(active: &ActiveConfig, rows: &mut [UsageRow]) {
     for rows in rows.chunk_by_mut(|one, other| one.limit == other.limit) {
-        let response_cost = rows.first().is_some_and(|row| has_response_cost(active, &row.limit));
-        rows.iter_mut().for_each(|row| row.response_cost = response_cost);
+        let Some(name) = rows.first().map(|row| row.limit.clone()) else { continue };
+        let (response_cost, overflows_to) =
+            (has_response_cost(active, &name), overflows_to(active, &name));
+        let rules = active.limits.limits().filter(|(domain, _)| **domain.name() == *NAMED_DOMAIN);
+        let mut own = rules.filter(|(_, limit)| limit.name.as_deref() == Some(&name));
+        let thresholds = own.find_map(|(_, limit)| limit.thresholds.as_ref());
+        for row in rows {
+            row.response_cost = response_cost;
+            row.overflows_to.clone_from(&overflows_to);
+            row.thresholds =
+                thresholds.iter().flat_map(|all| all.iter()).map(|it| it.to_string()).collect();
+        }
     }
 }
 
@@ -324,6 +340,7 @@ impl<'a> Selection<'a> {
             debt: row.debt,
             shadow: row.shadow,
             unlimited: limit.unlimited,
+            ..UsageRow::default()
         })
     }
 }

@@ -163,7 +163,8 @@ fn counter(
 ) -> ExplainedCounter {
     let domain = domain.map_or("", |domain| domain.name());
     let held = ledger.held(operation.key, decider.now());
-    let quota = limits::with_credits(operation.quota, || ledger.bucket(operation.key));
+    let quota =
+        limits::with_credits(operation.quota, decider.now(), || ledger.bucket(operation.key));
     let Reading { hits, reset_after_seconds, state } =
         Reading::new(&decider.active(), operation.limit, &quota, found, held);
     ExplainedCounter {

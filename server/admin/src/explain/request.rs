@@ -178,7 +178,8 @@ async fn preview_at_edge(
 }
 
 fn limit_use(report: LimitReport) -> LimitUseView {
-    let LimitReport { limit, values, cost, has_failing_condition: when_failed, is_held } = report;
+    let LimitReport { limit, values, cost, has_failing_condition: when_failed, is_held, .. } =
+        report;
     let values = values.into_iter().map(|(key, value)| EntryView { key, value }).collect();
     let view = LimitUseView { limit, values, when_failed, ..LimitUseView::default() };
     match cost {
@@ -232,7 +233,7 @@ fn met_counter(
     let PreviewedCounter { limit: name, key, quota, found, remaining, is_over, is_shadow } =
         counter;
     let (active, held) = (decider.active(), ledger.held(key, decider.now()));
-    let quota = with_credits(quota, || ledger.bucket(key));
+    let quota = with_credits(quota, decider.now(), || ledger.bucket(key));
     let named = active.limits.limits().filter(|(domain, _)| **domain.name() == *NAMED_DOMAIN);
     let limit = named.map(|(_, limit)| limit).find(|it| it.name.as_deref() == Some(&*name));
     let Reading { hits, reset_after_seconds, state } =

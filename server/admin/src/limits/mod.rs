@@ -11,7 +11,7 @@ use tollgate_reload::{ServerState, StatusSnapshot};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
-pub(crate) use self::reading::{Reading, debt, has_response_cost, with_credits};
+pub(crate) use self::reading::{Reading, debt, has_response_cost, overflows_to, with_credits};
 use crate::warnings;
 
 /// The limits that a query selects, with a warning for each name that refers to nothing.

@@ -2,9 +2,13 @@
 //!
 //! A peek reports slots as hits, and hits beyond a quota whether or not they are debt.
 
+use std::collections::BTreeSet;
+
 use tollgate_admin_api::view::HoldState;
 use tollgate_core::bucket::{Bucket, Outcome};
-use tollgate_core::limit::{Bound, Limit, NAMED_DOMAIN, Quota};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::limit::{Bound, Limit, NAMED_DOMAIN, Overflow, Quota};
+use tollgate_core::time::Now;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
@@ -37,14 +41,15 @@ impl Reading {
     }
 }
 
-/// The quota as operators see it: for credits, the balance after the counter's latest top-up.
-pub(crate) fn with_credits(quota: Quota, bucket: impl FnOnce() -> Option<Bucket>) -> Quota {
-    let bucket = quota.window.is_endless().then(bucket).flatten();
-    let Some(Bucket::Account(mut account)) = bucket else { return quota };
-    if quota.keeps_books {
-        account.open_books(&quota);
-    }
-    Quota { limit: account.quota_for(quota.limit), ..quota }
+/// The quota as operators see it: with its rollover, or the balance after the latest top-up.
+pub(crate) fn with_credits(
+    quota: Quota,
+    now: Now,
+    bucket: impl FnOnce() -> Option<Bucket>,
+) -> Quota {
+    let Some(mut bucket) = quota.has_balance().then(bucket).flatten() else { return quota };
+    bucket.charge(&quota, Charge::Hits(0), now);
+    bucket.account().map_or(quota, |it| Quota { limit: it.quota_for(quota.limit), ..quota })
 }
 
 /// The part of `hits` that is debt.
@@ -72,4 +77,13 @@ pub(crate) fn has_response_cost(active: &ActiveConfig, name: &str) -> bool {
     let mut limits =
         routes.flat_map(|(_, route)| active.authorization.authorizer.limits(&route.id));
     limits.any(|limit| limit.response_cost().is_some() && limit.has_name(name))
+}
+
+/// The limits that take the excess of the named limit on any route.
+pub(crate) fn overflows_to(active: &ActiveConfig, name: &str) -> Vec<String> {
+    let (routes, authorizer) =
+        (&active.authorization.table.routes, &active.authorization.authorizer);
+    let pairs = routes.iter().flat_map(|(_, route)| authorizer.limits(&route.id).array_windows());
+    let own = pairs.filter(|[first, _]| first.overflow == Overflow::First && first.has_name(name));
+    BTreeSet::from_iter(own.map(|[_, second]| second.name.to_string())).into_iter().collect()
 }

@@ -39,6 +39,28 @@ pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
         .collect()
 }
 
+/// Below feature level 21: the first limit that has one of its keys.
+pub(super) fn below_21(active: &ActiveConfig) -> Option<String> {
+    let mut own = active.limits.limits().filter_map(|(_, limit)| {
+        let Bound::Limited(quota) = limit.bound else { return None };
+        let keys = [
+            ("rollover", quota.rollover.is_some()),
+            ("thresholds", limit.thresholds.is_some()),
+            ("max_values", quota.values_max > 0),
+        ];
+        Some((limit.name.as_deref()?, keys.into_iter().find(|(_, is_set)| *is_set)?.0))
+    });
+    let (routes, authorizer) =
+        (&active.authorization.table.routes, &active.authorization.authorizer);
+    let mut of_routes = routes.iter().flat_map(|(_, route)| authorizer.limits(&route.id));
+    let paired = || Some((&*of_routes.find(|it| it.overflow.is_paired())?.name, "else"));
+    let (name, key) = own.next().or_else(paired)?;
+    Some(format!(
+        "limit `{name}` returns 503, because `{key}` needs feature level 21; upgrade all members, \
+         and remove `cluster.max_feature_level`"
+    ))
+}
+
 /// Below feature level 11: the effect on calendar, credit and metered limits.
 pub(super) fn below_11(active: &ActiveConfig) -> Option<String> {
     let mut named = active.authorization.named.iter();

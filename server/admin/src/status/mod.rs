@@ -126,6 +126,11 @@ impl LocalNode {
                         .then(|| feature_level::below_11(&self.decider.snapshot()))
                         .flatten(),
                 )
+                .chain(
+                    (self.registry.level() < tollgate_raft::meta::LEVEL_OF_PLANS)
+                        .then(|| feature_level::below_21(&self.decider.snapshot()))
+                        .flatten(),
+                )
                 .chain(unsupported.into_iter().flatten())
                 .collect();
         }

@@ -3,6 +3,7 @@
 //! Each form has one parser and one formatter here. The fields check their own ranges.
 
 mod key_quota;
+mod portion;
 mod size_limit;
 mod window;
 
@@ -13,6 +14,7 @@ use std::time::Duration;
 use serde::{Serialize, Serializer, de};
 
 pub use self::key_quota::KeyQuotaText;
+pub(crate) use self::portion::PortionText;
 pub(crate) use self::size_limit::SizeLimit;
 pub(crate) use self::window::WindowText;
 use crate::macros::visit_forms;

@@ -49,6 +49,25 @@ impl JsonSchema for WindowText {
     }
 }
 
+impl JsonSchema for super::PortionText {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "Portion".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "anyOf": [
+                {"type": "integer", "minimum": 1, "maximum": tollgate_core::descriptor::HITS_MAX},
+                {"type": "string", "pattern": "^[1-9][0-9]*%$", "examples": ["50%"]},
+            ],
+        })
+    }
+}
+
 impl JsonSchema for Timeout {
     fn inline_schema() -> bool {
         true

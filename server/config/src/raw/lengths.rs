@@ -37,6 +37,7 @@ declare_lengths! {
     /// Bytes of a prefix of user or client IDs.
     ID_PREFIX_BYTES_MAX = 64;
     PROVIDERS_MAX = 64;
+    THRESHOLDS_MAX = tollgate_core::limit::Thresholds::MAX;
     /// Maximum names, algorithms, sources or claims in one list.
     PROVIDER_LIST_MAX = 64;
     /// Requirements of a file.

@@ -4,8 +4,8 @@ use serde::Deserialize;
 use tollgate_auth::OnMissing;
 use tollgate_core::limit::{ColdStartMode, Mode, OnUnavailable};
 
-use super::bounded::{MINUTE, Millis};
-use crate::quantity::{HumanDuration, Rate, WindowText};
+use super::bounded::{Integer, MINUTE, Millis};
+use crate::quantity::{HumanDuration, PortionText, Rate, WindowText};
 
 /// A named limit. It has `rate`, or `limit` and `window`, or `concurrent`.
 #[derive(Deserialize)]
@@ -68,6 +68,27 @@ pub(crate) struct RawLimit {
     /// It needs a fixed window, `mode: exact` and a data directory. See `docs/quotas.md#usage-history`.
     #[serde(default)]
     pub(crate) metered: bool,
+    /// Most unused hits that a counter takes into its next window: a number, or a percentage of its
+    /// quota such as `100%`. Default: none.
+    ///
+    /// It needs a calendar window or `metered`, and in a cluster feature level 21. See
+    /// `docs/plans.md#rollover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "PortionText"))]
+    pub(crate) rollover: Option<PortionText>,
+    /// When webhooks get `quota.threshold_reached`: at a percentage that is used, or at a number of
+    /// hits that remain. Default: none. Range: at most {THRESHOLDS_MAX} entries.
+    ///
+    /// They replace the default of 80%; 100% is always sent. A cluster needs feature level 21.
+    #[serde(default)]
+    pub(crate) thresholds: Vec<PortionText>,
+    /// Values of the second key of `by` that get their own durable counter, for each client and
+    /// window. All others count as `(other)`. Default: none.
+    ///
+    /// It lets a limit by `client` and a value of the request keep a history. A cluster needs
+    /// feature level 21. See `docs/plans.md#usage-by-model-or-end-user`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) max_values: Option<Integer<1, 1_000>>,
     /// Requests allowed in flight at once, across the cluster. 0 denies every request. Default:
     /// none. Range: 0 to 4294967295.
     ///

@@ -16,6 +16,12 @@ use crate::macros::visit_forms;
 pub(crate) struct RawLimitUse {
     /// Name of an entry of the top-level `limits`. Required.
     pub(crate) name: String,
+    /// Name of a second limit with the same `by`, which takes the hits that this one has no room
+    /// for. Default: none.
+    ///
+    /// A cluster needs feature level 21. See `docs/plans.md#beyond-the-allowance`.
+    #[serde(default, rename = "else")]
+    pub(crate) otherwise: String,
     /// Sources for keys of the limit's `by`, such as `{account: "body:/username"}`. Default: none.
     ///
     /// A source is any key that routes supply.
@@ -49,6 +55,13 @@ pub(crate) struct RawLimitUse {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawReserve"))]
     pub(crate) reserve: Option<RawReserve>,
+}
+
+impl RawLimitUse {
+    /// The names of the limits that it charges.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        [&self.name].into_iter().chain(Some(&self.otherwise).filter(|name| !name.is_empty()))
+    }
 }
 
 /// A number of hits, an expression, or an estimate from the request's body.

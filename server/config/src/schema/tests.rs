@@ -116,6 +116,8 @@ fn example_lists_every_property_with_default() {
             ".cluster.members.*.",
             ".webhooks.*.",
             ".limits.*.week_start",
+            ".limits.*.rollover",
+            ".limits.*.max_values",
             ".cluster.election",
             ".cluster.replicas",
             ".agent.tls",

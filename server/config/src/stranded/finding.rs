@@ -64,9 +64,12 @@ impl Finding {
             Lack::Tier(name) => missing("tier", name),
             Lack::Provider(name) => missing("provider", name),
             Lack::Route(id) => (missing("route", id).0, "restore the route's `id`".to_owned()),
-            Lack::Form => {
-                (format!("limit `{limit}` has another `by` or window"), "restore them".to_owned())
-            }
+            Lack::Form => (
+                format!(
+                    "limit `{limit}` has another `by` or window, or has gained or lost `max_values`"
+                ),
+                "restore them".to_owned(),
+            ),
             Lack::StoredName => (
                 format!("`renamed_from` makes limit `{limit}` count under another name"),
                 "start that list with the name that the counters have".to_owned(),

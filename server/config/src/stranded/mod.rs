@@ -148,6 +148,7 @@ impl Definitions {
             let length = Duration::from_nanos(quota.window.nanos());
             quota.algorithm == Algorithm::FixedWindow
                 && quota.window.is_endless() == (on.kind == Kind::Credits)
+                && (on.by.is_none() || (quota.values_max > 0) == on.max_values)
                 && on.window_ms.is_none_or(|own| Duration::from_millis(own) == length)
         };
         let has_keys = |by: &Vec<String>| by.iter().eq(limit.by.iter().map(|(key, _)| &**key));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_auth::Aliases;
 use tollgate_core::limit::{Mode, Quota, Rules};
 
-use super::{Field, Inputs, long_term};
+use super::{Field, Inputs, long_term, plans};
 use crate::named_limits::{self, LimitOptions};
 use crate::quantity::{HumanDuration, WindowText};
 use crate::quota::{LEASED_OVERDRAFT, QuotaField, QuotaSpec};
@@ -38,7 +38,9 @@ pub(super) fn validate(
             continue;
         };
         let (quota, calendar) = long_term::validate(&field, name, raw, quota, inputs);
+        let (quota, thresholds) = plans::validate(&field, raw, limit, quota);
         let options = LimitOptions {
+            thresholds,
             calendar,
             shadow: limit.shadow,
             on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),

@@ -45,7 +45,7 @@ pub(super) fn validate(
                      keep no usage history",
                     excerpt(key)
                 ),
-                "count by `client`, `user`, `key` or a claim",
+                "count by `client`, `user`, `key` or a claim; for one more key, set `max_values`",
             );
         }
         return (quota, calendar);
@@ -178,7 +178,7 @@ fn refuse_inexact(field: &Field<'_>, name: &str, config: &RawConfig, raw: &RawLi
         field.key("on_unavailable").reject(message, "use `error` or `deny`");
     }
     for (route_field, route) in field.section("routes").items(&config.routes) {
-        let is_used = route.limits.iter().any(|entry| entry.name == name);
+        let is_used = route.limits.iter().any(|entry| entry.names().any(|it| it == name));
         if is_used && route.on_unavailable == RawRouteUnavailable::Allow {
             route_field.key("on_unavailable").reject(
                 format!("`{name}` is {kind}, so its route cannot allow requests uncounted"),
@@ -194,8 +194,11 @@ fn chosen_key<'a>(name: &str, config: &'a RawConfig, raw: &'a RawLimit) -> Optio
         Some(attribute) => attribute.is_pre_auth(),
         None => source == "path" || source.contains(':') && !source.starts_with("claim:"),
     };
-    let uses = config.routes.iter().flat_map(|route| &route.limits).filter(|it| it.name == name);
-    let sources = raw.by.iter().chain(uses.flat_map(|entry| entry.values.values()));
+    let entries = config.routes.iter().flat_map(|route| &route.limits);
+    let supplied = entries.filter(|it| it.names().any(|it| it == name)).flat_map(|it| &it.values);
+    let bounded = raw.by.get(1).filter(|_| raw.max_values.is_some());
+    let sources = raw.by.iter().map(|key| (key, key)).chain(supplied);
+    let sources = sources.filter(|(key, _)| Some(*key) != bounded).map(|(_, source)| source);
     sources.map(String::as_str).filter(|source| is_chosen(source)).min_by_key(|it| *it == "ip")
 }
 

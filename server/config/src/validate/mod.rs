@@ -27,6 +27,7 @@ mod listeners;
 mod long_term;
 mod loops;
 mod placement;
+mod plans;
 mod renames;
 mod rollouts;
 mod route_digests;

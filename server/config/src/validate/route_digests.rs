@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tollgate_edge::RouteTable;
 
 use super::Field;
-use crate::raw::{RawConfig, RawLimit, RawRoute};
+use crate::raw::{RawConfig, RawLimit, RawLimitUse, RawRoute};
 use crate::routes_version::{RouteDigests, RoutesVersion};
 
 pub(super) fn routes_version(
@@ -32,8 +32,12 @@ pub(super) fn routes_version(
     for route in &raw.routes {
         let Some(digests) = routes.get_mut(&*route.id) else { continue };
         let auth = requirements.entry(&route.auth).or_insert_with(|| auth_digest(raw, &route.auth));
-        let used: BTreeMap<_, _> =
-            route.limits.iter().map(|it| (&it.name, limits.get(&*it.name))).collect();
+        let used: BTreeMap<_, _> = route
+            .limits
+            .iter()
+            .flat_map(RawLimitUse::names)
+            .map(|it| (it, limits.get(&**it)))
+            .collect();
         digests.basic = digest_of(&json!([digests.basic, auth]));
         digests.whole = digest_of(&json!([digests.basic, used, unhashed_keys(route)]));
         in_order.push(digests.whole);

@@ -9,6 +9,7 @@ use http::header::AUTHORIZATION;
 use prost::Message as _;
 use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
+use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_listen::call_peer;
 use tollgate_nodes::{StreamCall, tag_codec};
 use tollgate_proto::RequestBounds;
@@ -110,13 +111,11 @@ async fn decide(
     let (shared, decider) = (&api.shared, &api.shared.decider);
     let respelled = message.has_raw_values.then(|| respelled(api, &message.descriptors));
     let wire = respelled.as_ref().unwrap_or(&message.descriptors);
-    let entries = entries(&shared.bounds, &message.domain, wire).ok_or_else(malformed)?;
+    let overflowing = if message.is_route { message.overflowing_descriptors } else { 0 };
+    let domain = if overflowing == 0 { &message.domain } else { NAMED_DOMAIN };
+    let entries = entries(&shared.bounds, domain, wire).ok_or_else(malformed)?;
     let descriptors = &descriptors(wire, &entries).ok_or_else(malformed)?;
-    let request = CoreRequest {
-        domain: &message.domain,
-        descriptors,
-        hits_addend: message.hits_addend.into(),
-    };
+    let request = CoreRequest { domain, descriptors, hits_addend: message.hits_addend.into() };
     let deadline = Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
     let source = Some(CallSource { api: Api::Decision, parent: None });
     let authorization = match message.caller_authorization.as_deref() {
@@ -137,6 +136,7 @@ async fn decide(
         is_route,
         credential,
         wait_max,
+        overflowing,
         may_overdraw: message.may_overdraw,
         decision: message.decision.and_then(tag_codec::from_message),
         bill: message.bill.map(TryInto::try_into).transpose().map_err(|_| malformed())?,

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use tollgate_auth::{AuthRequest, AuthVerdict, Identity, LimitInput, RouteLimit, Uncounted};
+use tollgate_core::limit::Overflow;
 use tollgate_core::time::Wall;
 
 use crate::snapshot::Authorization;
@@ -23,6 +24,8 @@ pub struct LimitReport {
     pub has_failing_condition: bool,
     /// Whether the cost is only held until the request ends: slots, or an estimate.
     pub is_held: bool,
+    /// Whether the limit pays only what the one before it has no room for.
+    pub takes_excess: bool,
 }
 
 impl LimitReport {
@@ -72,6 +75,7 @@ impl LimitReport {
             cost,
             has_failing_condition,
             is_held: limit.hold.is_some(),
+            takes_excess: limit.overflow == Overflow::Second,
         }
     }
 }
@@ -92,6 +96,7 @@ impl fmt::Display for LimitReport {
             f.write_str(" when=failed")?;
         }
         match &self.cost {
+            Ok(_) if self.takes_excess => f.write_str(" cost=excess"),
             Ok(hits) if self.is_held => write!(f, " held={hits}"),
             Ok(1) => Ok(()),
             Ok(cost) => write!(f, " cost={cost}"),

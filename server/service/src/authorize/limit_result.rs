@@ -6,8 +6,8 @@ use std::time::Duration;
 use http::StatusCode;
 use smallvec::SmallVec;
 use tollgate_auth::{CustomResponse, Denial, DenialKind, RouteLimit, reasons};
-use tollgate_core::decision::{Code, Decision};
-use tollgate_core::limit::{HeaderStyle, headers as names};
+use tollgate_core::decision::{Code, Decision, Status};
+use tollgate_core::limit::{HeaderStyle, Overflow, headers as names};
 use tollgate_core::time::Wall;
 use tollgate_proto::limit_headers::{self, DEFAULT_NAMES, LimitState, Retry};
 use tollgate_proto::v1;
@@ -129,15 +129,21 @@ impl<'a> LimitResult<'a> {
     ) {
         let (is_first, mut first_over) = (self.states.is_empty(), None);
         let mut first_held = None;
-        for ((name, limit), status) in limits.zip(&decision.statuses) {
+        for (at, ((name, limit), status)) in limits.zip(&decision.statuses).enumerate() {
+            let is_spare = limit.overflow.is_paired() && is_spare(limit.overflow, at, decision);
             if status.code == Code::OverLimit && status.is_held {
                 // Clients must retry such a denial, so it cannot have another status.
                 let is_usual =
                     |it: &&Arc<CustomResponse>| it.status == StatusCode::TOO_MANY_REQUESTS;
                 first_held = first_held.or(limit.response.as_ref().filter(is_usual));
             } else if status.code == Code::OverLimit {
-                first_over = first_over.or(Some(&limit.response));
-            } else if let Some(current) = status.current.filter(|_| status.is_exhausted()) {
+                // The second limit of a pair has the last word, if it has a response.
+                let is_last = limit.overflow == Overflow::Second && limit.response.is_some();
+                first_over.take_if(|(first, _)| is_last && *first + 1 == at);
+                first_over = first_over.or(Some((at, &limit.response)));
+            } else if let Some(current) =
+                status.current.filter(|_| status.is_exhausted() && !is_spare)
+            {
                 self.wait = self.wait.max(current.quota.wait_for(1, current.reset_after));
             }
             let Some(state) = LimitState::new(0, status).filter(|_| !limit.is_shadow) else {
@@ -147,9 +153,9 @@ impl<'a> LimitResult<'a> {
                 // A limit that is in two sets shows its later state.
                 self.states.retain(|earlier| earlier.name != name);
             }
-            self.states.push(LimitState { name, ..state });
+            self.states.push(LimitState { name, is_spare, ..state });
         }
-        let response = || first_over.map_or(first_held, Option::as_ref).cloned();
+        let response = || first_over.map_or(first_held, |(_, it)| it.as_ref()).cloned();
         self.denied = Retry::for_decision(decision).map(|retry| denial(retry, response()));
     }
 
@@ -174,4 +180,18 @@ impl<'a> LimitResult<'a> {
             self.tightest = tightest;
         }
     }
+}
+
+/// Whether the other limit of its pair describes the next request: the first one while it has hits,
+/// else the second. If both are empty, it is the one that resets first.
+#[cold]
+fn is_spare(role: Overflow, at: usize, decision: &Decision<'_>) -> bool {
+    let start = if role == Overflow::First { at } else { at.wrapping_sub(1) };
+    let Some([first, second, ..]) = decision.statuses.get(start..) else { return false };
+    let reset = |status: &Status<'_>| {
+        let refills = status.current.filter(|it| it.quota.length().is_some() && it.quota.limit > 0);
+        refills.map_or(Duration::MAX, |current| current.reset_after)
+    };
+    let shows_first = first.available > 0 || second.available == 0 && reset(first) <= reset(second);
+    shows_first != (role == Overflow::First)
 }

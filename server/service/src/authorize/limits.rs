@@ -200,6 +200,7 @@ impl<'a> RequestLimits<'a> {
         let place = if queues && !may_wait { self.enter_queue() } else { None };
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
         let mut options = self.options(step, identity, may_wait, place.as_deref());
+        options.overflowing = matched.overflowing;
         let bill = self.open_bill(step, &matched, &mut options);
         let wants_receipt = options.wants_receipt;
         let Self { decider, active, .. } = *self;

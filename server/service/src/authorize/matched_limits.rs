@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 use tollgate_auth::{Denial, Identity, LimitInput, RouteLimit, Uncounted};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry};
 use tollgate_core::key::ReservationId;
+use tollgate_core::limit::Overflow;
 
 use super::counted::{MARK_CHARS, Marks};
 use crate::holds::Ticket;
@@ -15,6 +16,8 @@ pub(super) struct MatchedLimits<'a> {
     pub(super) applied: SmallVec<[AppliedLimit<'a>; 4]>,
     /// One bit for each of them that the request holds until it ends.
     pub(super) held: u32,
+    /// One bit for each of them whose excess goes to the next.
+    pub(super) overflowing: u32,
     /// The values of each limit, one after the other.
     values: Vec<Cow<'a, str>>,
 }
@@ -37,19 +40,24 @@ impl<'a> MatchedLimits<'a> {
         limits: &'a [RouteLimit],
         input: &LimitInput<'a>,
     ) -> Result<Self, Box<Denial>> {
-        let mut values = Vec::with_capacity(limits.iter().map(|limit| limit.by.len()).sum());
-        let (mut applied, mut held) = (SmallVec::new(), 0);
+        let values = Vec::with_capacity(limits.iter().map(|limit| limit.by.len()).sum());
+        let mut all = Self { applied: SmallVec::new(), held: 0, overflowing: 0, values };
         for (index, limit) in limits.iter().enumerate() {
-            match limit.evaluate(input, &mut values) {
-                Ok(cost) => {
-                    held |= u32::from(limit.hold.is_some()) << applied.len();
-                    applied.push(AppliedLimit { limit, index, cost });
+            if limit.overflow == Overflow::Second {
+                if let Some(cost) = all.pair_with_last(index) {
+                    all.values
+                        .extend_from_within(all.values.len().saturating_sub(limit.by.len())..);
+                    all.push(AppliedLimit { limit, index, cost });
                 }
+                continue;
+            }
+            match limit.evaluate(input, &mut all.values) {
+                Ok(cost) => all.push(AppliedLimit { limit, index, cost }),
                 Err(Uncounted::Skipped(_)) => {}
                 Err(Uncounted::Refused(denial)) => return Err(denial),
             }
         }
-        Ok(Self { applied, held, values })
+        Ok(all)
     }
 
     /// Leaves out what earlier decisions on the same request have charged.
@@ -60,19 +68,35 @@ impl<'a> MatchedLimits<'a> {
     ) -> Result<Self, Box<Denial>> {
         marks.text.reserve(self.applied.len() * MARK_CHARS);
         let mut start = 0;
-        self.held = 0;
-        for applied @ AppliedLimit { limit, cost, .. } in std::mem::take(&mut self.applied) {
+        (self.held, self.overflowing) = (0, 0);
+        for applied @ AppliedLimit { limit, index, cost } in std::mem::take(&mut self.applied) {
             let own = start..self.values.len().min(start + limit.by.len());
-            let entries = limit.entries(&self.values[own.clone()]);
-            let Some(cost) = marks.add(limit, entries, cost, input)? else {
+            let cost = match limit.overflow {
+                Overflow::Second => self.pair_with_last(index),
+                _ => marks.add(limit, limit.entries(&self.values[own.clone()]), cost, input)?,
+            };
+            let Some(cost) = cost else {
                 self.values.drain(own);
                 continue;
             };
-            self.held |= u32::from(limit.hold.is_some()) << self.applied.len();
-            self.applied.push(AppliedLimit { cost, ..applied });
+            self.push(AppliedLimit { cost, ..applied });
             start = own.end;
         }
         Ok(self)
+    }
+
+    #[inline]
+    fn push(&mut self, applied: AppliedLimit<'a>) {
+        self.held |= u32::from(applied.limit.hold.is_some()) << self.applied.len();
+        self.applied.push(applied);
+    }
+
+    /// Returns the cost of a pair whose second limit has this index, if its first limit applies.
+    #[cold]
+    fn pair_with_last(&mut self, index: usize) -> Option<u64> {
+        let cost = self.applied.last().filter(|first| first.index + 1 == index)?.cost;
+        self.overflowing |= 1 << (self.applied.len() - 1);
+        Some(cost)
     }
 
     /// The ticket of a request whose holds have this ID.

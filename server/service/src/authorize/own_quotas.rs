@@ -106,9 +106,10 @@ fn resource(
         |it: WindowTotal| Total { start: rfc3339(it.starts), end: rfc3339(it.ends), used: it.hits };
     // A window ends on a whole second, which the two clocks miss by a moment.
     let rounding = if quota.is_long_term() { NANOS_PER_SECOND / 2 } else { NANOS_PER_SECOND - 1 };
+    let used = |it: &Outcome| if quota.rollover.is_some() { it.before } else { it.after };
     Resource {
         limit,
-        used: outcome.map_or(limit.unwrap_or(0).saturating_sub(status.available), |it| it.after),
+        used: outcome.map_or(limit.unwrap_or(0).saturating_sub(status.available), used),
         remaining: limit.map(|_| status.available),
         reset: reset.map(|at| at.as_nanos().saturating_add(rounding) / NANOS_PER_SECOND),
         history: windows.into_iter().rev().map(total).collect(),

@@ -135,7 +135,9 @@ impl PreviewLog {
             found: *found,
             remaining: status.remaining,
             is_over: status.code == Code::OverLimit
-                || found.remaining == 0 && operation.quota.excess == Excess::Deny,
+                || found.remaining == 0
+                    && operation.quota.excess == Excess::Deny
+                    && !operation.quota.overflow.is_paired(),
             is_shadow: status.shadow || decision.shadowed,
         });
         self.counters.lock().extend(counters.filter(|counter| !is_peek || counter.is_over));

@@ -1,6 +1,6 @@
 //! Plans requests with the terms of their clients, and changes durable counters for operators.
 
-use tollgate_core::bucket::{Bucket, TopUpConflict};
+use tollgate_core::bucket::{Bucket, Grant};
 use tollgate_core::command::{AccountUpdate, Command, Reply};
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::Quota;
@@ -49,44 +49,26 @@ impl Decider {
         self.room.is_full()
     }
 
-    /// Adds credits to the counter of `operation`, once for each `id`.
+    /// A top-up with the caller's ID.
+    pub fn grant(&self, id: &str, hits: i64, expires: Option<Wall>) -> Grant {
+        let hash = self.secret().fingerprint(id.as_bytes()).low();
+        Grant { id: hash, name: id.into(), hits, expires, at: Wall::default() }
+    }
+
+    /// Adds credits to the counter of `operation`, once for each ID.
     ///
     /// # Errors
     /// [`DecideError`]; `Conflict` if the ID was used for another amount.
     pub async fn top_up(
         &self,
         operation: &Operation<'_>,
-        id: &str,
-        hits: i64,
+        grant: Grant,
     ) -> Result<Balance, DecideError> {
         let op = Box::new(operation.to_charge_op(self.secret()));
-        let command = Command::TopUp { op, id: self.hash_top_up_id(id), name: id.into(), hits };
-        match self.execute(command, CallOptions::default()).await?.reply {
+        match self.execute(Command::TopUp { op, grant }, CallOptions::default()).await?.reply {
             Reply::ToppedUp(balance) => Ok(balance),
             _ => Err(DecideError::Internal),
         }
-    }
-
-    /// The result that [`Self::top_up`] would have. Changes nothing.
-    ///
-    /// # Errors
-    /// [`DecideError`]; `Conflict` if the ID was used for another amount.
-    pub async fn preview_top_up(
-        &self,
-        operation @ Operation { key, quota, .. }: &Operation<'_>,
-        id: &str,
-        hits: i64,
-    ) -> Result<Balance, DecideError> {
-        let bucket =
-            self.ledger.read_operations(std::slice::from_ref(operation)).await?.bucket(*key);
-        let mut account = bucket.and_then(|it| it.account().cloned()).unwrap_or_default();
-        let applied = account.top_up(quota, self.hash_top_up_id(id), id, hits, self.now());
-        let is_new = applied.map_err(|TopUpConflict| DecideError::Conflict)?;
-        Ok(Balance { hits: account.balance(quota.limit), is_repeated: !is_new })
-    }
-
-    fn hash_top_up_id(&self, id: &str) -> u64 {
-        self.secret().fingerprint(id.as_bytes()).low()
     }
 
     /// Gives a single node's durable counters a past, for the demo and for benchmarks. `hits` are in

@@ -62,7 +62,7 @@ impl Decider {
         hold: HoldRequest,
         options: CallOptions,
     ) -> Result<(CheckResult<'a>, Option<ReservationId>), DecideError> {
-        let plan = options.plan(self, active, request);
+        let mut plan = options.plan(self, active, request);
         let (charged, id) = match self.nodes() {
             _ if !active.can_decide(request.domain) => return Err(DecideError::NotLoaded),
             Some(nodes) => {
@@ -88,6 +88,9 @@ impl Decider {
                 }
             },
         };
+        if plan.is_indirect {
+            plan.divide_costs(&charged.outcomes);
+        }
         // An estimate counts when it is settled.
         let is_estimate = |operation: &Operation<'_>| {
             let index = plan.operations.iter().position(|one| std::ptr::eq(one, operation));

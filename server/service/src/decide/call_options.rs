@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_core::bill::BillTag;
 use tollgate_core::command::{DecisionTag, Idempotency};
 use tollgate_core::descriptor::Request;
-use tollgate_core::plan::Plan;
+use tollgate_core::plan::{Item, Plan};
 use tollgate_core::time::Monotonic;
 
 use super::{CallSource, Credential, Decider};
@@ -43,6 +43,8 @@ pub struct CallOptions {
     pub tier: Option<Arc<str>>,
     /// The proxy has the billed hits refunded unless the request reaches an upstream.
     pub wants_receipt: bool,
+    /// One bit for each descriptor whose excess goes to the next one.
+    pub overflowing: u32,
 }
 
 impl CallOptions {
@@ -67,6 +69,11 @@ impl CallOptions {
         let record_use = if self.is_route { RecordUse::BillingDay } else { RecordUse::All };
         let mut plan = decider.plan(active, request, record_use);
         plan.ignores_quota_mode = self.is_route || self.needs_all;
+        if self.overflowing != 0 && !plan.pair(self.overflowing) {
+            // An agent's file defines the limits otherwise. An item without a charge is denied.
+            plan.operations.clear();
+            plan.items.fill(Item::Counted(0..0));
+        }
         if plan.is_billed {
             self.add_tier(active, &mut plan);
         }

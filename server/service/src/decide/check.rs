@@ -8,7 +8,7 @@
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Atomicity, Call, Command, CommandError, DecisionTag, Reply};
 use tollgate_core::decision::Decision;
-use tollgate_core::descriptor::{Charge, Request};
+use tollgate_core::descriptor::{Charge, INLINE_DOMAIN, Request};
 use tollgate_core::key::ReservationId;
 use tollgate_core::limit::OnUnavailable;
 use tollgate_core::plan::Plan;
@@ -118,6 +118,9 @@ impl Decider {
                 return Err(error);
             }
         };
+        if plan.is_indirect {
+            plan.divide_costs(&charged.outcomes);
+        }
         if !charged.is_replay {
             self.reporter.count_unknown_domain(&plan, request);
             self.reporter.count(&plan, &charged, active);
@@ -153,8 +156,8 @@ impl Decider {
         active: &ActiveConfig,
         options: &CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        if options.bill.is_some() {
-            return self.charge_local_billed(local, plan, active, options);
+        if options.bill.is_some() || plan.is_indirect {
+            return self.charge_local_command(local, plan, active, options);
         }
         if let Some(tag) = &options.decision {
             return self.charge_local_once(local, plan, active, *tag);
@@ -169,7 +172,7 @@ impl Decider {
     }
 
     #[inline(never)]
-    fn charge_local_billed<'a>(
+    fn charge_local_command<'a>(
         &self,
         local: &LocalLedger,
         plan: &Plan<'a>,
@@ -251,7 +254,9 @@ impl Decider {
             header.map_or_else(Vec::new, |header| header.as_bytes().to_vec())
         });
         let message = DecideRequest {
-            domain: request.domain.to_owned(),
+            domain: if options.overflowing == 0 { request.domain } else { INLINE_DOMAIN }
+                .to_owned(),
+            overflowing_descriptors: options.overflowing,
             descriptors: request.descriptors.iter().map(Into::into).collect(),
             hits_addend: tollgate_proto::large::saturate(request.hits_addend),
             is_route: options.is_route,
@@ -282,6 +287,10 @@ impl Decider {
                     receipt: response.receipt.map(Into::into),
                 };
                 Ok((charged, response.hold.map(Into::into)))
+            }
+            // An earlier node cannot read the request.
+            Err(DecideError::Internal) if options.overflowing != 0 => {
+                Err(DecideError::FeatureLevel)
             }
             // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
             Err(error) if plan.domain.is_none() => Err(error),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::{Code, Decision};
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::{DomainTag, HoldKey};
 use tollgate_core::limit::{Bound, LimitSet, NAMED_DOMAIN};
 use tollgate_core::plan::{Label, Operation, Plan};
@@ -236,7 +236,10 @@ impl Tightest {
     pub(crate) fn find(plan: &Plan<'_>, outcomes: &[Outcome]) -> Option<Self> {
         let all = plan.operations.iter().zip(outcomes).enumerate();
         let (index, (operation, outcome)) = all.min_by_key(|(_, (operation, outcome))| {
-            (!outcome.over, is_shadow(operation), outcome.remaining)
+            // The limit that has paid nothing of a pair's cost says least.
+            let is_idle =
+                operation.quota.overflow.is_paired() && operation.charge == Charge::Hits(0);
+            (!outcome.over, is_shadow(operation) || is_idle, outcome.remaining)
         })?;
         let Outcome { remaining, retry_after, .. } = *outcome;
         let (key, number) = (operation.key, operation.quota.burst());

@@ -52,13 +52,14 @@ async fn undo(
     };
     let mut charges = Vec::new();
     // The outcomes of the holds come first.
-    for (charge, outcome) in all.into_iter().rev().zip(outcomes.iter().rev()) {
+    let outcomes = &outcomes[outcomes.len().saturating_sub(all.len())..];
+    for (charge, outcome) in ChargeOp::as_charged(&all, outcomes).iter().zip(outcomes) {
         if outcome.over && !charge.shadow {
             // A denial has spent nothing.
             return Ok(());
         }
         if charge.quota.bills(outcome.over) {
-            charges.push(charge);
+            charges.push(charge.clone());
         }
     }
     if !charges.is_empty() {

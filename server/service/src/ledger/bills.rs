@@ -1,5 +1,7 @@
 //! Executes the calls that use bills on a single node, and journals each bill with its counters.
 
+use std::cell::Cell;
+
 use tollgate_core::bill::Bill;
 use tollgate_core::command::Call;
 use tollgate_core::key::{Key, ReservationId};
@@ -17,7 +19,7 @@ use super::{LedgerError, LedgerReply, LocalLedger};
 struct BilledTransaction<'a> {
     ledger: &'a LocalLedger,
     /// Declared before `inner`, whose remaining records are later ones.
-    latest: Option<LockedShards<'a>>,
+    latest: Cell<Option<LockedShards<'a>>>,
     inner: Transaction<'a>,
 }
 
@@ -31,7 +33,7 @@ impl LocalLedger {
         let execute = || {
             let mut bills = self.bills.lock();
             let inner = self.begin_with_reservations(clock);
-            let mut state = BilledTransaction { ledger: self, latest: None, inner };
+            let mut state = BilledTransaction { ledger: self, latest: Cell::new(None), inner };
             let reply = ledger::execute_billed(&mut state, &mut bills, call)?;
             Ok(LedgerReply { reply, at: state.now(), is_replay: false })
         };
@@ -44,14 +46,15 @@ impl LedgerState for BilledTransaction<'_> {
         self.inner.now
     }
 
-    /// Previews and resets read, and neither has a bill. A read could wait for the latest lock.
-    fn read<R>(&self, _: Key, _: impl FnOnce(&Shard) -> R) -> Option<R> {
-        None
+    fn read<R>(&self, key: Key, read: impl FnOnce(&Shard) -> R) -> Option<R> {
+        // The latest lock may have this shard, or one that must be locked after it.
+        drop(self.latest.take());
+        self.inner.read(key, read)
     }
 
     fn lock(&mut self, keys: impl IntoIterator<Item = Key>) -> impl Shards {
-        self.latest = None;
-        self.latest.insert(self.inner.lock_shards(keys))
+        self.latest.set(None);
+        self.latest.get_mut().insert(self.inner.lock_shards(keys))
     }
 
     fn reservations(&mut self) -> (&mut Reservations, Now) {

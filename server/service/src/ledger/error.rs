@@ -64,7 +64,9 @@ pub enum DecideError {
     /// The cluster has an older member, or a pinned feature level. Nothing was executed.
     #[error(
         "concurrency limits, costs from responses and extending a reservation need feature level \
-         10, and calendar, credit and metered limits level 11; upgrade all members, and remove `cluster.max_feature_level`"
+         10; calendar, credit and metered limits level 11; and `else`, `rollover`, `thresholds`, \
+         `max_values` and credits that expire level 21; upgrade all members, and remove \
+         `cluster.max_feature_level`"
     )]
     FeatureLevel,
     /// The limit on open reservations is reached. Nothing was executed.

@@ -158,7 +158,9 @@ impl Ledger {
             }
         };
         let Some(tag) = call.decision else { return execute() };
-        self.decisions.once(tag, call.bill.is_some(), clock(), execute)
+        let is_billed = matches!(&call.command, Command::Charge { charges, .. }
+            if charges.iter().any(|op| op.quota.is_billed()));
+        self.decisions.once(tag, call.bill.is_some() || is_billed, clock(), execute)
     }
 
     /// A unique id for a reservation of these holds.

@@ -117,8 +117,11 @@ fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Autho
         "window_start": has_window.then(|| rfc3339(notice.window.starts)),
         "window_end": has_window.then(|| rfc3339(notice.window.ends)),
     });
-    if let Some(percent) = notice.threshold {
-        data["threshold"] = percent.into();
+    if let Some(threshold) = notice.threshold {
+        data["threshold"] = threshold.percent().into();
+        if let Some(hits) = threshold.hits() {
+            data["threshold_remaining"] = hits.into();
+        }
         data["denied"] = notice.is_denial().into();
     } else if let Some(account) = counter.account() {
         let span = Span::window(notice.window.starts);

@@ -1,7 +1,10 @@
 //! Seeded histories of one client, whose statuses and books must agree with a plain reference.
 
+mod credits;
 mod product;
 mod reference;
+
+use std::time::Duration;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -23,6 +26,8 @@ enum Step {
     TopUp {
         id: u64,
         amount: u64,
+        /// The days after which the credits expire.
+        lifetime: Option<u64>,
     },
     ChangeTier,
     Reload(File),
@@ -33,18 +38,27 @@ enum Step {
     },
 }
 
+/// A third of the histories charge both limits, and the others overflow.
+fn first_file(seed: u64) -> File {
+    File { overflows: !seed.is_multiple_of(3), ..File::default() }
+}
+
 fn history(seed: u64) -> Vec<Step> {
     let others = select(
         &[Ending::NotSent, Ending::UpstreamFails, Ending::ClientLeaves, Ending::NoValues][..],
     );
     let ending = prop_oneof![1 => (0..30_u64).prop_map(Ending::Complete), 2 => others];
     let kind = select(&[Kind::Fixed, Kind::Response, Kind::Usage][..]);
-    let file =
-        any::<[bool; 2]>().prop_map(|[is_renamed, is_strict]| File { is_renamed, is_strict });
+    let file = any::<[bool; 2]>().prop_map(move |[is_renamed, is_strict]| File {
+        is_renamed,
+        is_strict,
+        ..first_file(seed)
+    });
     let step = prop_oneof![
         9 => (kind, ending.clone()).prop_map(|(kind, ending)| Step::Start(kind, ending)),
         5 => (0..4_usize, ending).prop_map(|(index, ending)| Step::End(index, ending)),
-        2 => (0..4_u64, 1..3_u64).prop_map(|(id, size)| Step::TopUp { id, amount: 25 * size }),
+        3 => (0..6_u64, 1..3_u64, select(&[None, None, Some(1), Some(4), Some(40)][..]))
+            .prop_map(|(id, size, lifetime)| Step::TopUp { id, amount: 25 * size, lifetime }),
         2 => Just(Step::ChangeTier),
         2 => file.prop_map(Step::Reload),
         2 => select(&[0, 1, 3, 6, 31][..]).prop_map(Step::Wait),
@@ -59,19 +73,24 @@ fn run(seed: u64, files: &Files, defect: Option<Defect>) -> Result<(), TestCaseE
     reference.billing_day = [1, 2, 3, 5, 8, 30, 31][seed as usize % 7];
     let is_single = seed.is_multiple_of(SINGLE_NODE_EVERY);
     let mut product = Product::new(files, reference.billing_day, is_single, defect);
+    reference.file = first_file(seed);
+    product.reload(reference.file);
     for (number, step) in history(seed).into_iter().enumerate() {
         let mut end = None;
+        product.advance(Duration::from_millis(1));
+        reference.is_disturbed |= !matches!(step, Step::Start(..) | Step::TopUp { .. });
         match step {
             Step::Start(kind, ending) => {
-                let status = reference.start(kind);
-                prop_assert_eq!(product.start(kind), status, "step {}", number);
+                let status = product.start(kind);
+                prop_assert!(reference.start(kind, status), "step {}: {}", number, status);
                 end = (kind == Kind::Fixed && status == 200).then_some((0, ending));
             }
             Step::End(index, ending) => end = Some((index, ending)),
-            Step::TopUp { id, amount } => {
+            Step::TopUp { id, amount, lifetime } => {
+                let expires = lifetime.map(|days| reference.day + days);
                 prop_assert_eq!(
-                    product.top_up(id, amount),
-                    reference.top_up(id, amount),
+                    product.top_up(id, amount, expires),
+                    reference.top_up(id, amount, expires),
                     "step {}",
                     number
                 );
@@ -96,7 +115,7 @@ fn run(seed: u64, files: &Files, defect: Option<Defect>) -> Result<(), TestCaseE
         }
     }
     // Only a counter has a balance to export.
-    prop_assert_eq!(product.top_up(9, 1), reference.top_up(9, 1));
+    prop_assert_eq!(product.top_up(9, 1, None), reference.top_up(9, 1, None));
     prop_assert_eq!(product.books(), reference.books());
     Ok(())
 }
@@ -112,7 +131,7 @@ fn books_agree_with_the_reference() {
 
 #[test]
 fn reference_finds_planted_defects() {
-    for defect in [Defect::PriceOfTheEnd, Defect::RenameLosesCredits] {
+    for defect in [Defect::PriceOfTheEnd, Defect::RenameLosesCredits, Defect::NoRollover] {
         let files = Files::new(Some(defect));
         let found = (0..200).find(|seed| run(*seed, &files, Some(defect)).is_err());
         run(found.expect("a history that shows the defect"), &Files::new(None), None).unwrap();

@@ -24,6 +24,7 @@ use tollgate_service::holds::{SettledCost, Ticket};
 use tollgate_service::ledger::StoredCounters;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::activity::Api;
+use tollgate_telemetry::time_format::rfc3339;
 use tollgate_testing::block_on::BlockOn as _;
 
 use super::reference::{Books, Ending, File, Kind, PROMPT, SEEN};
@@ -41,11 +42,12 @@ const BOUNDS: ShardBounds = ShardBounds { keys_max: 100, bytes_max: 1 << 20 };
 pub(super) enum Defect {
     PriceOfTheEnd,
     RenameLosesCredits,
+    NoRollover,
 }
 
 /// Each [`File`], parsed once.
 pub(super) struct Files {
-    configs: [[Config; 2]; 2],
+    configs: [[[Config; 2]; 2]; 2],
     runtime: tokio::runtime::Runtime,
 }
 
@@ -81,10 +83,17 @@ impl Files {
             if defect == Some(Defect::RenameLosesCredits) {
                 text = text.replace("renamed_from: credits, ", "");
             }
+            if defect == Some(Defect::NoRollover) {
+                text = text.replace(", rollover: 50%", "");
+            }
             Config::parse("model.yaml", &text, "".as_ref()).unwrap()
         };
-        let configs = [false, true]
-            .map(|is_renamed| [false, true].map(|is_strict| parse(File { is_renamed, is_strict })));
+        let both = [false, true];
+        let configs = both.map(|overflows| {
+            both.map(|is_renamed| {
+                both.map(|is_strict| parse(File { is_renamed, is_strict, overflows }))
+            })
+        });
         Self {
             configs,
             runtime: tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap(),
@@ -178,10 +187,10 @@ impl<'a> Product<'a> {
         }
     }
 
-    pub(super) fn top_up(&self, id: u64, amount: u64) -> Option<i64> {
+    pub(super) fn top_up(&self, id: u64, amount: u64, expires: Option<u64>) -> Option<i64> {
+        let expires = expires.map(|day| rfc3339(START.plus(Duration::from_secs(day * 86_400))));
         let limit = self.file.name("credits");
-        let body =
-            json!({"limit": limit, "client": "acme", "id": id.to_string(), "amount": amount});
+        let body = json!({"limit": limit, "client": "acme", "id": id.to_string(), "amount": amount, "expires": expires});
         let op = op::ChangeCredits { dry_run: false, body: from_value(body).unwrap() };
         handle(self.clients(), op).ok().map(|it| it.balance)
     }
@@ -192,7 +201,8 @@ impl<'a> Product<'a> {
 
     pub(super) fn reload(&mut self, file: File) {
         self.file = file;
-        let config = &self.files.configs[usize::from(file.is_renamed)][usize::from(file.is_strict)];
+        let config = &self.files.configs[usize::from(file.overflows)][usize::from(file.is_renamed)]
+            [usize::from(file.is_strict)];
         let routes = Arc::new(authorization(&config.authorization, &self.sources));
         let active = ActiveConfig::new(
             config.domains().unwrap(),
@@ -235,10 +245,15 @@ impl<'a> Product<'a> {
         });
         let page = handle(self.clients(), with_query::<op::Balances>("")).unwrap();
         let credits = &page.balances[0];
-        Books { totals: totals.collect(), balance: credits.balance, bought: credits.bought }
+        Books {
+            totals: totals.collect(),
+            balance: credits.balance,
+            bought: credits.bought,
+            expired: credits.expired.unwrap_or(0),
+        }
     }
 
-    fn advance(&self, time: Duration) {
+    pub(super) fn advance(&self, time: Duration) {
         self.clock.advance(time);
         // One round keeps the records fresh.
         let _runtime = self.files.runtime.enter();
@@ -272,15 +287,18 @@ fn text(file: File) -> String {
         false => format!("{name}: {{"),
     };
     let route = |id: &str, cost: &str| {
-        let limits = format!("[{{name: {monthly}, {cost}}}, {{name: {credits}, {cost}}}]");
+        let limits = match file.overflows {
+            true => format!("[{{name: {monthly}, else: {credits}, {cost}}}]"),
+            false => format!("[{{name: {monthly}, {cost}}}, {{name: {credits}, {cost}}}]"),
+        };
         format!("{{id: {id}, match: {{path: /{id}}}, auth: keys, limits: {limits}}}")
     };
-    let price = file.price();
+    let (price, rollover) = (file.price(), if file.overflows { ", rollover: 50%" } else { "" });
     format!(
         "node: {{data_dir: data}}
 providers: {{keys: {{api_key: {{}}}}}}
 limits:
-  {}by: [client], limit: {}, window: month, metered: true}}
+  {}by: [client], limit: {}, window: month, metered: true{rollover}}}
   {}by: [client], limit: {}, window: never, status: 402}}
 tiers: {{free: {{}}, {}{monthly}: {}, {credits}: {}}}}}
 routes: [{}, {}, {}]",

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::credits::{Credits, Payer};
+
 /// The tokens of every prompt, and of a stream until its client leaves.
 pub(super) const PROMPT: u64 = 6;
 pub(super) const SEEN: u64 = 2;
@@ -33,6 +35,8 @@ pub(super) struct File {
     pub(super) is_renamed: bool,
     /// Lower quotas and a higher price.
     pub(super) is_strict: bool,
+    /// Whether credits pay only beyond the monthly quota, of which half can roll over.
+    pub(super) overflows: bool,
 }
 
 /// The exported totals and the credit balances.
@@ -42,6 +46,7 @@ pub(super) struct Books {
     pub(super) totals: BTreeMap<(String, String, String, u64), [u64; 2]>,
     pub(super) balance: i64,
     pub(super) bought: u64,
+    pub(super) expired: u64,
 }
 
 #[derive(Default)]
@@ -52,11 +57,14 @@ pub(super) struct Reference {
     pub(super) day: u64,
     pub(super) running: Vec<Request>,
     charges: Vec<Charge>,
-    payments: BTreeMap<u64, u64>,
-    /// The credits that a starting balance has paid.
-    covered: u64,
-    /// The credits that were spent after the last of those.
-    spent_since: u64,
+    credits: Credits,
+    /// The monthly quota of the latest hit.
+    latest_quota: u64,
+    /// What the previous month has left, and the most of it that rolls over.
+    unused: i64,
+    cap: u64,
+    /// Whether one limit may have fallen below its holds. The other's room then still counts.
+    pub(super) is_disturbed: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -71,7 +79,9 @@ pub(super) struct Request {
 struct Charge {
     request: Request,
     month: usize,
+    /// The hits of the monthly quota.
     hits: u64,
+    payers: Vec<Payer>,
     is_estimated: bool,
 }
 
@@ -125,21 +135,24 @@ impl Request {
 }
 
 impl Reference {
-    /// Returns the status of a new request.
-    pub(super) fn start(&mut self, kind: Kind) -> u16 {
-        let used: u64 =
-            self.charges.iter().filter(|it| it.month == self.month()).map(|it| it.hits).sum();
-        let quota = self.file.monthly(self.is_pro).saturating_sub(used);
-        let credits = self.balance(self.file.credits(self.is_pro)).max(0) as u64;
+    /// Starts a request that got this status, and returns whether the status is right.
+    pub(super) fn start(&mut self, kind: Kind, status: u16) -> bool {
+        let quota = self.allowance(self.file.monthly(self.is_pro));
+        let credits = self.credits.balance(self.file.credits(self.is_pro), self.day).max(0) as u64;
         let holding = self.running.iter().filter(|request| request.expired.is_none());
         let held: u64 = holding.map(|request| request.kind.estimate()).sum();
-        match kind.estimate() {
-            hits if hits <= quota && hits > credits => return 402,
-            hits if hits + held > quota.min(credits) => return 429,
-            _ => {}
-        }
-        self.running.push(Request { kind, file: self.file, is_pro: self.is_pro, expired: None });
-        200
+        self.is_disturbed &= held > 0;
+        let expected: &[u16] = match (kind.estimate(), self.file.overflows) {
+            (hits, false) if hits <= quota && hits > credits => &[402],
+            (hits, false) if hits + held > quota.min(credits) => &[429],
+            (hits, true) if hits > quota + credits => &[402],
+            (hits, true) if hits + held > quota + credits && self.is_disturbed => &[200, 429],
+            (hits, true) if hits + held > quota + credits => &[429],
+            _ => &[200],
+        };
+        let request = Request { kind, file: self.file, is_pro: self.is_pro, expired: None };
+        self.running.extend((status == 200).then_some(request));
+        expected.contains(&status)
     }
 
     pub(super) fn end(&mut self, index: usize, ending: Ending) {
@@ -153,13 +166,19 @@ impl Reference {
             }
             None => self.charge(request, 0, false),
         };
-        let kept = cost.min(self.charges[earlier].hits);
-        let refund = std::mem::replace(&mut self.charges[earlier].hits, kept) - kept;
-        self.charges[earlier].is_estimated = is_estimated;
-        let to_bought = refund.min(self.spent_since);
-        self.spent_since -= to_bought;
-        self.covered = self.covered.saturating_sub(refund - to_bought);
-        self.charge(request, cost - kept, is_estimated);
+        let (month, charge) = (self.month(), &mut self.charges[earlier]);
+        let kept = cost.min(charge.hits);
+        let refund = std::mem::replace(&mut charge.hits, kept) - kept;
+        charge.is_estimated = is_estimated;
+        self.unused += if charge.month < month { refund as i64 } else { 0 };
+        let rest = if request.file.overflows { cost - kept } else { cost };
+        let paid = rest.min(charge.payers.len() as u64);
+        self.credits.refund(charge.payers.split_off(paid as usize), self.day);
+        self.charge(request, rest - paid, is_estimated);
+        // A counter without hits is not stored.
+        if self.charges.iter().all(|charge| charge.hits == 0) && self.rolled_over() == 0 {
+            self.latest_quota = 0;
+        }
     }
 
     /// Lets all holds expire, and then the days pass.
@@ -170,21 +189,26 @@ impl Reference {
                 self.running[index].expired = Some((self.day, charge));
             }
         }
-        self.day += days;
+        for _ in 0..days {
+            let (month, left) = (self.month(), self.left(self.latest_quota));
+            self.day += 1;
+            if self.month() > month && self.file.overflows {
+                (self.unused, self.cap) = (left, self.latest_quota.div_ceil(2));
+            }
+        }
     }
 
-    /// Returns the balance; `None` if the ID had another amount.
-    pub(super) fn top_up(&mut self, id: u64, amount: u64) -> Option<i64> {
+    /// Returns the balance; `None` if the ID had another payment.
+    pub(super) fn top_up(&mut self, id: u64, amount: u64, expires: Payer) -> Option<i64> {
         let start = self.file.credits(self.is_pro);
-        if !self.payments.contains_key(&id) {
-            self.cover(start, 0);
-        }
-        (*self.payments.entry(id).or_insert(amount) == amount).then(|| self.balance(start))
+        self.credits
+            .add(id, amount, expires, start, self.day)
+            .then(|| self.credits.balance(start, self.day))
     }
 
     pub(super) fn books(&self) -> Books {
         let mut totals = BTreeMap::<_, [u64; 2]>::new();
-        for &Charge { request, month, hits, is_estimated } in
+        for &Charge { request, month, hits, is_estimated, .. } in
             self.charges.iter().filter(|it| it.hits > 0)
         {
             let (year, number) = (2026 + month.div_ceil(12), (month + 11) % 12 + 1);
@@ -195,36 +219,35 @@ impl Reference {
             total[0] += hits;
             total[1] += if is_estimated { hits } else { 0 };
         }
-        let balance = self.balance(self.file.credits(self.is_pro));
-        Books { totals, balance, bought: self.balance(0).max(0) as u64 }
+        let balance = |start| self.credits.balance(start, self.day);
+        let (bought, expired) = (balance(0).max(0) as u64, self.credits.expired(self.day));
+        Books { totals, balance: balance(self.file.credits(self.is_pro)), bought, expired }
     }
 
-    fn charge(&mut self, request: Request, hits: u64, is_estimated: bool) -> usize {
-        self.charges.push(Charge { request, month: self.month(), hits, is_estimated });
-        if hits > 0 {
-            self.cover(request.file.credits(request.is_pro), hits);
-        }
+    fn charge(&mut self, request: Request, cost: u64, is_estimated: bool) -> usize {
+        let (quota, start) =
+            (request.file.monthly(request.is_pro), request.file.credits(request.is_pro));
+        let hits = if request.file.overflows { cost.min(self.allowance(quota)) } else { cost };
+        let rest = if request.file.overflows { cost - hits } else { cost };
+        let payers = self.credits.spend(rest, start, self.day);
+        self.latest_quota = if hits > 0 { quota } else { self.latest_quota };
+        self.charges.push(Charge { request, month: self.month(), hits, payers, is_estimated });
         self.charges.len() - 1
     }
 
-    /// The starting balance pays new hits and debts, one credit after the other.
-    fn cover(&mut self, start: u64, hits: u64) {
-        self.spent_since += hits;
-        let mut due = hits.max(self.balance(0).min(0).unsigned_abs());
-        while due > 0 && self.covered < start {
-            due -= 1;
-            self.covered += 1;
-            self.spent_since = self.spent_since.min(due);
-        }
+    fn rolled_over(&self) -> u64 {
+        self.unused.clamp(0, self.cap as i64) as u64
     }
 
-    fn spent(&self) -> u64 {
-        self.charges.iter().map(|charge| charge.hits).sum()
+    /// The hits that the running window has left under a quota; negative after an overrun.
+    fn left(&self, quota: u64) -> i64 {
+        let used: u64 =
+            self.charges.iter().filter(|it| it.month == self.month()).map(|it| it.hits).sum();
+        (quota + self.rolled_over()) as i64 - used as i64
     }
 
-    fn balance(&self, start: u64) -> i64 {
-        let granted = start.max(self.covered) + self.payments.values().sum::<u64>();
-        granted as i64 - self.spent() as i64
+    fn allowance(&self, quota: u64) -> u64 {
+        self.left(quota).max(0) as u64
     }
 
     /// The month in which the running window started.

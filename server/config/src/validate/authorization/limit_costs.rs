@@ -83,7 +83,7 @@ pub(super) fn validate_route(
         for hold in limits.iter_mut().filter_map(|limit| limit.hold.as_mut()) {
             Arc::make_mut(hold).hold_for = hold_for;
         }
-        if !is_held && limits.len() == route.limits.len() {
+        if !is_held && limits.len() >= route.limits.len() {
             let message =
                 "`hold_for` has no effect without a concurrency limit or a cost from the response";
             key.warn(message, "remove `hold_for`");

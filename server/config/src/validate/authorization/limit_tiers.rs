@@ -109,7 +109,10 @@ fn tier_quota(
 /// Refuses a route's tiers for limits that the route does not use.
 pub(super) fn refuse_unused(field: &Field<'_>, tiers: &RawTiers, limits: &[RawLimitUse]) {
     for (tier, rates) in tiers {
-        for limit in rates.keys().filter(|limit| !limits.iter().any(|it| it.name == **limit)) {
+        for limit in rates
+            .keys()
+            .filter(|limit| !limits.iter().flat_map(RawLimitUse::names).any(|it| it == *limit))
+        {
             let message = format!(
                 "the tier sets a rate for the limit `{}`, which the route does not use",
                 excerpt(limit)

@@ -135,7 +135,7 @@ pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
 }
 
 fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
-    let quota = limit.quota.filter(|it| !it.window.is_endless());
+    let quota = limit.quota.filter(|it| !it.has_balance() && !limit.overflow.is_paired());
     let burst = quota.map(|quota| quota.ceiling().max(limit.tiers.global_ceiling()));
     let settled = limit.response_cost().map(|cost| Cost::Expression(cost.expression.clone()));
     match (settled.as_ref().unwrap_or(&limit.cost), burst) {
@@ -155,7 +155,9 @@ fn warn_of_cost(field: &Field<'_>, limit: &RouteLimit, route: &RawRoute) {
 
 /// Warns of holds that deny requests long before their limit is reached.
 fn warn_of_holds(field: &Field<'_>, raw: &RawConfig, limit: &RouteLimit) {
-    let Some(quota) = limit.quota.filter(|it| limit.hold.is_some() && !it.window.is_endless())
+    let Some(quota) = limit
+        .quota
+        .filter(|it| limit.hold.is_some() && !it.has_balance() && !limit.overflow.is_paired())
     else {
         return;
     };
@@ -209,7 +211,8 @@ fn warn_of_keys(field: &Field<'_>, limit: &RouteLimit, is_identity_header: impl 
 
 /// Warns of settings that only routes apply, in limits that no route uses.
 pub(super) fn warn_of_unused(root: &Field<'_>, raw: &RawConfig) {
-    let on_routes = raw.routes.iter().flat_map(|route| &route.limits).map(|entry| &entry.name);
+    let on_routes =
+        raw.routes.iter().flat_map(|route| &route.limits).flat_map(|entry| entry.names());
     let on_routes: BTreeSet<_> = on_routes.collect();
     let early = [&raw.authorization.limits, &raw.authorization.failed_limits];
     let by_limit = super::limit_tiers::by_limit(raw);

@@ -10,6 +10,7 @@ mod introspection;
 mod jwks;
 mod jwt;
 mod limit_costs;
+mod limit_pairs;
 mod limit_response;
 mod limit_sources;
 mod limit_tiers;

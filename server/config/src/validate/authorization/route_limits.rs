@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use tollgate_auth::{LimitAttribute, Renames, RouteAccess, RouteLimit, Tiers};
-use tollgate_core::limit::{Bound, NamedLimitRef, Rules};
+use tollgate_core::limit::{Bound, NamedLimitRef, Overflow, Rules};
 use tollgate_core::route::PathPattern;
 
 use super::expressions::Expressions;
 use super::limit_sources::{SourceError, SourceParser};
-use super::{Field, limit_costs, limit_response, limit_tiers, limit_warnings};
+use super::{Field, limit_costs, limit_pairs, limit_response, limit_tiers, limit_warnings};
 use crate::authorization::Provider;
 use crate::named_limits;
 use crate::raw::lengths::{ALLOW_FROM_MAX, ROUTE_LIMITS_MAX};
@@ -51,8 +51,9 @@ impl<'a> NamedLimits<'a> {
         for entry in raw.routes.iter().flat_map(|route| &route.limits) {
             let is_secret =
                 |(_, source): &(_, &String)| source.contains(':') && parser.is_secret(source);
-            let secret = entry.values.iter().filter(is_secret);
-            secret_keys.extend(secret.map(|(key, _)| (entry.name.as_str(), key.as_str())));
+            for (key, _) in entry.values.iter().filter(is_secret) {
+                secret_keys.extend(entry.names().map(|name| (name.as_str(), key.as_str())));
+            }
         }
         let mut all = Self {
             raw,
@@ -230,35 +231,86 @@ impl<'a> NamedLimits<'a> {
         inspect: impl Fn(&Field<'_>, &RouteLimit),
     ) -> Vec<RouteLimit> {
         let mut all: Vec<RouteLimit> = Vec::new();
-        if !section.check_len(uses.len(), ROUTE_LIMITS_MAX) {
+        if !section.check_len(uses.iter().flat_map(RawLimitUse::names).count(), ROUTE_LIMITS_MAX) {
             return all;
         }
         for (field, entry) in section.items(uses) {
             if field.key("name").is_reported() {
                 continue;
             }
-            let Some((limit, raw)) = self.find(&field, &entry.name) else { continue };
-            if all.iter().any(|other| other.name == limit.name) {
-                field.error(format!("limit `{}` is listed twice", limit.name));
-                continue;
-            }
-            let route_when = self.expressions.policy(&field.key("when"), &entry.when);
-            let (cost, hold) =
-                limit_costs::validate(&field, entry, raw, limit.is_billed(), self.expressions);
-            let Some(mut by) = keys(&field, entry, limit, &self.parser(raw, patterns)) else {
+            let Some((limit, raw)) = self.find_unlisted(&field, &entry.name, &all) else {
                 continue;
             };
-            for (key, attribute) in &mut by {
-                if let LimitAttribute::Value(source) = attribute {
-                    Arc::make_mut(source).is_secret |=
-                        self.secret_keys.contains(&(&entry.name, key));
-                }
+            let route_when = self.expressions.policy(&field.key("when"), &entry.when);
+            let is_billed =
+                entry.names().filter_map(|it| self.by_name.get(&**it)).any(RouteLimit::is_billed);
+            let (cost, hold) =
+                limit_costs::validate(&field, entry, raw, is_billed, self.expressions);
+            let Some(by) = self.sources(&field, entry, limit, raw, patterns) else { continue };
+            let mut first = RouteLimit { by, route_when, cost, hold, ..limit.clone() };
+            if !entry.otherwise.is_empty() {
+                first.overflow = Overflow::First;
             }
-            let limit = RouteLimit { by, route_when, cost, hold, ..limit.clone() };
-            inspect(&field, &limit);
-            all.push(limit);
+            inspect(&field, &first);
+            all.push(first.clone());
+            let key = field.key("else");
+            if first.overflow == Overflow::First
+                && let Some((limit, raw)) = self.find_unlisted(&key, &entry.otherwise, &all)
+            {
+                let has_keys = limit.by.iter().map(|by| &by.0).eq(first.by.iter().map(|by| &by.0));
+                let by =
+                    has_keys.then(|| self.sources(&field, entry, limit, raw, patterns)).flatten();
+                let RouteLimit { name, renames, tiers, quota, is_hidden, response, .. } =
+                    limit.clone();
+                let (by, overflow) = (by.unwrap_or_else(|| first.by.clone()), Overflow::Second);
+                let second = RouteLimit {
+                    name,
+                    renames,
+                    by,
+                    tiers,
+                    quota,
+                    is_hidden,
+                    overflow,
+                    response,
+                    ..first.clone()
+                };
+                limit_pairs::validate(&key, self.raw, &first, &second);
+                all.push(second);
+            }
         }
         all
+    }
+
+    fn find_unlisted(
+        &self,
+        field: &Field<'_>,
+        name: &str,
+        listed: &[RouteLimit],
+    ) -> Option<(&RouteLimit, &RawLimit)> {
+        let (limit, raw) = self.find(field, name)?;
+        if listed.iter().any(|other| other.name == limit.name) {
+            field.error(format!("limit `{}` is listed twice", limit.name));
+            return None;
+        }
+        Some((limit, raw))
+    }
+
+    /// Like [`keys`], and marks the values that any route takes from a credential.
+    fn sources(
+        &self,
+        field: &Field<'_>,
+        entry: &RawLimitUse,
+        limit: &RouteLimit,
+        raw: &RawLimit,
+        patterns: &Arc<[PathPattern]>,
+    ) -> Option<Box<[Key]>> {
+        let mut by = keys(field, entry, limit, &self.parser(raw, patterns))?;
+        for (key, attribute) in &mut by {
+            if let LimitAttribute::Value(source) = attribute {
+                Arc::make_mut(source).is_secret |= self.secret_keys.contains(&(&limit.name, key));
+            }
+        }
+        Some(by)
     }
 
     fn parser<'p>(&'p self, raw: &RawLimit, patterns: &'p Arc<[PathPattern]>) -> SourceParser<'p> {

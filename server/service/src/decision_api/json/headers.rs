@@ -40,5 +40,6 @@ fn state(index: usize, status: &LimitStatus) -> Option<LimitState<'_>> {
         // The response does not say.
         is_shadow: false,
         quota_mode: status.quota_mode,
+        is_spare: false,
     })
 }

@@ -145,6 +145,7 @@ fn admit(node: &Node, quota: Quota) {
         shadow: false,
         quota_mode: false,
         tier: None,
+        thresholds: None,
     };
     let holds = [HoldOp { op, is_fixed: true, name: Some("tokens".into()) }];
     let ledger = &node.stored.ledger;

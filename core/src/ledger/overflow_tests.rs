@@ -1,0 +1,123 @@
+//! Tests of pairs: the second limit takes what the first has no room for.
+
+use std::time::Duration;
+
+use proptest::prelude::*;
+
+use super::fixtures::{Ledger, SECOND, cost, id, op, quotas};
+use crate::bucket::Outcome;
+use crate::command::{Atomicity, ChargeOp, Combiner, Command, HoldAction, HoldOp, Reply};
+use crate::limit::{Overflow, Quota, Storage, Unit, Window};
+use crate::reservation::HOLD_TERM;
+
+/// An allowance of 10 an hour, and 20 credits.
+fn pair(hits: u64) -> [ChargeOp; 2] {
+    pair_of(durable(Quota::per_unit(10, Unit::Hour)), credits(20), hits)
+}
+
+fn pair_of(first: Quota, second: Quota, hits: u64) -> [ChargeOp; 2] {
+    [
+        op(0, Quota { overflow: Overflow::First, ..first }, hits),
+        op(1, Quota { overflow: Overflow::Second, ..second }, hits),
+    ]
+}
+
+fn durable(quota: Quota) -> Quota {
+    Quota { storage: Storage::Durable, keeps_books: true, counts_refused: false, ..quota }
+}
+
+fn credits(limit: u64) -> Quota {
+    durable(Quota::per_window(limit, Window::ENDLESS))
+}
+
+impl Ledger {
+    /// The held and the spent hits of both limits.
+    fn of_pair(&self) -> [(u64, u64); 2] {
+        pair(0).map(|op| self.counts(&op))
+    }
+
+    fn start(&mut self, number: u64, estimate: u64) -> bool {
+        let hold = |(op, name): (_, &str)| HoldOp { op, is_fixed: true, name: Some(name.into()) };
+        let holds = pair(estimate).into_iter().zip(["budget", "credits"]).map(hold).collect();
+        let reply = self.run(Command::Admit { id: id(number), holds, charges: Vec::new() });
+        self.update(number, HoldAction::Renew(HOLD_TERM));
+        matches!(reply, Reply::Held { is_held: true, .. })
+    }
+}
+
+#[test]
+fn straddling_cost_is_divided() {
+    let mut ledger = Ledger::new();
+    ledger.wait(SECOND).charge(&pair(7));
+    let outcomes = ledger.charge(&pair(7));
+    assert_eq!(ledger.of_pair(), [(0, 10), (0, 4)]);
+    let charges = ChargeOp::as_charged(&pair(7), &outcomes).into_owned();
+    ledger.run(Command::RollBack { charges, charged_at: ledger.replica.latest() });
+    assert_eq!(ledger.of_pair(), [(0, 7), (0, 0)]);
+}
+
+#[test]
+fn denial_names_the_wait_of_both() {
+    let mut ledger = Ledger::new();
+    ledger.charge(&pair(8));
+    let wait = |ledger: &mut Ledger, hits| ledger.charge(&pair(hits))[0].retry_after;
+    assert_eq!(wait(&mut ledger, 23), Some(SECOND * 3_600));
+    assert_eq!(wait(&mut ledger, 31), Some(Duration::ZERO));
+    assert!(ledger.start(1, 20));
+    assert_eq!(ledger.of_pair(), [(2, 8), (18, 0)]);
+    assert_eq!(wait(&mut ledger, 3), Some(Outcome::RUNNING_WAIT));
+    assert_eq!(ledger.of_pair().map(|(_, spent)| spent), [8, 0]);
+}
+
+#[test]
+fn estimates_move_no_cost_to_credits() {
+    let mut ledger = Ledger::new();
+    assert!(ledger.start(1, 10) && ledger.start(2, 10));
+    ledger.update(2, cost(3));
+    ledger.charge(&pair(4));
+    assert_eq!(ledger.of_pair(), [(3, 7), (7, 0)]);
+    ledger.update(1, cost(5));
+    assert_eq!(ledger.of_pair(), [(0, 10), (0, 2)]);
+}
+
+#[test]
+fn plain_holds_keep_their_hits() {
+    let mut ledger = Ledger::new();
+    assert!(ledger.reserve(1, &[op(0, durable(Quota::per_unit(10, Unit::Hour)), 8)]));
+    ledger.charge(&pair(5));
+    assert_eq!(ledger.commit(1, 8), Some(8));
+    assert_eq!(ledger.of_pair(), [(0, 10), (0, 3)]);
+}
+
+#[test]
+fn late_cost_returns_credits_first() {
+    for (late, spent) in [(12, [10, 2]), (4, [4, 0]), (50, [10, 40])] {
+        let mut ledger = Ledger::new();
+        ledger.wait(SECOND).start(1, 15);
+        assert_eq!(ledger.wait(HOLD_TERM * 2).of_pair(), [(0, 10), (0, 5)]);
+        ledger.wait(SECOND).update(1, cost(late));
+        assert_eq!(ledger.of_pair(), spent.map(|hits| (0, hits)));
+    }
+}
+
+proptest! {
+    #[test]
+    fn pair_admits_the_sum_of_both(kinds in [0..4_usize, 0..4], costs in prop::collection::vec(1..9_u64, 0..12)) {
+        let quota = |kind: usize, limit| quotas(limit, Unit::Hour).get(kind).copied().unwrap_or(credits(limit));
+        let (mut ledger, mut spent) = (Ledger::new(), 0);
+        for hits in costs {
+            let charges = pair_of(quota(kinds[0], 10), quota(kinds[1], 20), hits);
+            let atomicity = Atomicity::AllOrNone(Combiner::all_of(2));
+            let previewed = ledger.run(Command::Preview { charges: charges.to_vec(), atomicity });
+            let charged = ledger.charge(&charges);
+            let is_same = matches!(previewed, Reply::Previewed { outcomes, .. } if outcomes == charged);
+            prop_assert!(is_same);
+            prop_assert_eq!([charged[0].over, charged[1].over], [spent + hits > 30; 2]);
+            let taken = if charged[0].over { 0 } else { hits };
+            let first = (spent + taken).min(10) - spent.min(10);
+            prop_assert_eq!(charged[0].after - charged[0].before, first, "{:?}", charged);
+            spent += taken;
+            prop_assert_eq!(charges.map(|op| ledger.counts(&op).1), [spent.min(10), spent.saturating_sub(10)]);
+        }
+    }
+}

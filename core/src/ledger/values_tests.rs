@@ -1,0 +1,89 @@
+//! Tests of the bound on the values of which a client has counters.
+
+use super::fixtures::{Ledger, SECOND, cost, op};
+use crate::bucket::WINDOWS_MAX;
+use crate::command::{ChargeOp, Command};
+use crate::descriptor::Entry;
+use crate::key::Key;
+use crate::limit::{NAMED_DOMAIN, Quota, Storage, Unit};
+use crate::plan::Label;
+
+/// Hits of one client, which can have two values an hour.
+fn by(value: &str, hits: u64) -> ChargeOp {
+    let quota = Quota {
+        storage: Storage::Durable,
+        is_metered: true,
+        keeps_books: true,
+        values_max: 2,
+        ..Quota::per_unit(100, Unit::Hour)
+    };
+    let entries = [("limit", "usage"), ("client", "acme"), ("model", value)]
+        .map(|(key, value)| Entry { key, value });
+    let text = Label { domain: NAMED_DOMAIN, entries: &entries, named: None }.to_text();
+    let low = value.bytes().fold(1_u64, |hash, byte| hash.wrapping_mul(257) ^ u64::from(byte));
+    ChargeOp { key: Key::from_halves(0, low), text, ..op(0, quota, hits) }
+}
+
+impl Ledger {
+    /// Each value with all its metered hits.
+    fn totals(&self) -> Vec<String> {
+        let counters = self.replica.shard(0).unwrap().accounts().iter_after(None);
+        let total = |(_, counter): (_, &crate::store::DurableCounter)| {
+            let hits: u64 =
+                counter.account().unwrap().history().windows.iter().map(|it| it.hits).sum();
+            format!("{}={hits}", Label::parse(&counter.text).unwrap().1[2].value)
+        };
+        let mut all: Vec<_> = counters.map(total).collect();
+        all.sort();
+        all
+    }
+}
+
+#[test]
+fn further_values_share_one_counter() {
+    let mut ledger = Ledger::new();
+    ledger.charge(&[by("a", 1), by("b", 2), by("c", 3)]);
+    ledger.charge(&[by("d", 4), by("a", 5)]);
+    assert_eq!(ledger.totals(), ["(other)=7", "a=6", "b=2"]);
+    assert!(ledger.charge(&[by("e", 94)])[0].over);
+    ledger.wait(SECOND * 3_600).charge(&[by("d", 1), by("c", 1), by("a", 1)]);
+    assert_eq!(ledger.totals(), ["(other)=8", "a=6", "b=2", "c=1", "d=1"]);
+}
+
+#[test]
+fn refund_finds_the_shared_counter() {
+    let mut ledger = Ledger::new();
+    ledger.wait(SECOND).charge(&[by("a", 1), by("b", 2), by("c", 3), by("d", 4)]);
+    let charged_at = ledger.replica.latest();
+    ledger.wait(SECOND * 3_600).charge(&[by("c", 5)]);
+    ledger.run(Command::RollBack { charges: vec![by("c", 3), by("b", 1)], charged_at });
+    assert_eq!(ledger.totals(), ["(other)=4", "a=1", "b=1", "c=5"]);
+}
+
+#[test]
+fn running_requests_claim_their_values() {
+    let mut ledger = Ledger::new();
+    for (number, value) in (1..).zip(["a", "b", "c"]) {
+        assert!(ledger.admit(number, &[by(value, 10)], &[]));
+    }
+    for number in (1..4).rev() {
+        ledger.update(number, cost(number));
+    }
+    assert_eq!(ledger.totals(), ["(other)=3", "a=1", "b=2"]);
+}
+
+#[test]
+fn unprintable_values_count_as_other() {
+    let mut ledger = Ledger::new();
+    ledger.charge(&[by(&"long".repeat(100), 1), by("a\u{1e}client\u{1f}b", 2)]);
+    assert_eq!(ledger.totals(), ["(other)=3"]);
+}
+
+#[test]
+fn history_of_values_has_a_bound() {
+    let mut ledger = Ledger::new();
+    for hour in 0..40 {
+        ledger.wait(SECOND * 3_600).charge(&[by(&hour.to_string(), 1)]);
+    }
+    assert_eq!(ledger.totals().len(), 2 * (WINDOWS_MAX + 1) + 1);
+}
