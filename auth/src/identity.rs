@@ -5,6 +5,7 @@ mod client;
 mod merge;
 mod proof;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,9 @@ pub use self::certificate::CertificateProof;
 pub use self::client::{Client, ClientStore};
 pub use self::proof::{OpaqueToken, Proof, TokenProof};
 use crate::claim::{Claims, ValueError};
+
+/// Notes on an API key or a client, by name.
+pub type Labels = BTreeMap<String, String>;
 
 /// The sender of a request, as authenticated by a provider.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,7 +39,11 @@ pub struct Identity {
     pub scopes: Vec<Box<str>>,
     /// Quotas that override those of named limits and of the tier.
     pub overrides: Vec<QuotaOverride>,
-    /// The client's record, if that has quotas of its own.
+    /// The numbers that a token's claims give to named limits.
+    pub claimed: Vec<ClaimedQuota>,
+    /// The API key's labels, if it has any.
+    pub labels: Option<Arc<Labels>>,
+    /// The client's record, if that has quotas of its own, or labels that an expression may read.
     pub record: Option<Arc<Client>>,
     /// No credential was presented, and the route allows that.
     pub is_anonymous: bool,
@@ -66,6 +74,13 @@ impl Identity {
                 && (&self.user, &self.client) == (&other.user, &other.client)
     }
 
+    /// The labels that expressions read. Of two with one name, the later applies: the key's.
+    pub(crate) fn all_labels(&self) -> impl Iterator<Item = (&str, &str)> {
+        let of_client = self.record.iter().flat_map(|record| &record.labels);
+        let of_key = self.labels.iter().flat_map(|labels| labels.iter());
+        of_client.chain(of_key).map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
     /// Whether this field is unknown rather than absent.
     pub(crate) fn is_unusable(&self, field: IdentityField) -> bool {
         self.unusable.iter().any(|unusable| unusable.field == field)
@@ -82,6 +97,7 @@ pub enum IdentityField {
     Tier,
     Roles,
     Scopes,
+    Quota,
 }
 
 /// A claim whose value does not fit the field that it is mapped to.
@@ -98,9 +114,21 @@ pub struct UnusableClaim {
 impl fmt::Display for UnusableClaim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { field, path, error } = self;
+        if *field == IdentityField::Quota {
+            return write!(f, "cannot read a quota from the claim `{path}`: {error}");
+        }
         let field = format!("{field:?}").to_ascii_lowercase();
         write!(f, "cannot read `identity.{field}` from the claim `{path}`: {error}")
     }
+}
+
+/// The number that a claim gives to a named limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClaimedQuota {
+    /// The limit's name.
+    pub limit: Box<str>,
+    /// Hits in each of the limit's windows, or slots.
+    pub hits: Result<u64, UnusableClaim>,
 }
 
 /// A quota that overrides that of a named limit and of the tier.

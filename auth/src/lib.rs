@@ -35,7 +35,7 @@ mod upstream_headers;
 
 pub use self::algorithm::Algorithm;
 pub use self::api_key::{
-    ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, KeySecret, KeyStatus,
+    ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, KeySecret, KeyStatus, Minute,
     PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, SecretHash, TEXT_BYTES_MAX,
 };
 pub use self::authn_result::{AuthnResult, CredentialError};
@@ -51,8 +51,8 @@ pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{
-    CertificateProof, Client, ClientStore, Identity, IdentityField, KeyQuota, OpaqueToken, Proof,
-    QuotaOverride, TokenProof, UnusableClaim,
+    CertificateProof, ClaimedQuota, Client, ClientStore, Identity, IdentityField, KeyQuota, Labels,
+    OpaqueToken, Proof, QuotaOverride, TokenProof, UnusableClaim,
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{
@@ -64,7 +64,9 @@ pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,
 };
 pub use self::renames::{Aliases, Renames};
-pub use self::request::{AuthRequest, EDGE_KEY, FROM_CODE_KEY, Headers, NormalizedTarget};
+pub use self::request::{
+    AuthRequest, EDGE_KEY, FROM_CODE_KEY, Headers, NormalizedTarget, PREVIEW_KEY,
+};
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;

@@ -123,6 +123,9 @@ declare_errors! {
         CLIENT_SUSPENDED = 403 "client_suspended",
         /// The client's address is unknown, or not in the route's `allow_from`.
         CLIENT_IP = 403 "client_ip",
+        /// The client's address is unknown, or not in the API key's `allow_from`. Change that with
+        /// `tollgate keys update ID --allow-from`.
+        KEY_NETWORK = 403 "key_network",
         /// The `allow` policy failed with an evaluation error, such as a division by zero.
         POLICY_FAILED = 403 "failed",
         /// The `allow` policy read a claim, header or element that the request lacks. Test for it

@@ -12,6 +12,9 @@ pub const EDGE_KEY: &str = "tollgate.edge";
 /// The context key that marks a call of `Authorize`.
 pub const FROM_CODE_KEY: &str = "tollgate.from_code";
 
+/// The context key that marks a request which is only explained, and so uses no API key.
+pub const PREVIEW_KEY: &str = "tollgate.preview";
+
 /// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
 /// message.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +51,11 @@ impl<'a> AuthRequest<'a> {
     /// Whether a caller of `Authorize` describes the request as it is here.
     pub(crate) fn is_from_code(&self) -> bool {
         self.normalized.is_none() && self.context_value(FROM_CODE_KEY).is_some()
+    }
+
+    /// Whether an operator only asks what would happen to the request.
+    pub(crate) fn is_preview(&self) -> bool {
+        self.context_value(PREVIEW_KEY).is_some()
     }
 
     /// The text after `?`, or empty.

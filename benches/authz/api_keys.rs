@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use tollgate_auth::minted::{MintedToken, mint, mint_with_id};
-use tollgate_auth::{ApiKeySettings, ApiKeys};
+use tollgate_auth::{ApiKeySettings, ApiKeys, AuthRequest};
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Clock;
 use tollgate_registry::{KeySpec, Registry, SingleNode};
@@ -55,7 +55,8 @@ pub(crate) fn measure(count: u32, report: &mut Report) -> anyhow::Result<()> {
         is_revoked_unknown: false,
     };
     let keys = ApiKeys::new(settings, registry);
-    let lookup_nanos = mean_nanos(texts.iter(), |text| keys.identify(text, clock.wall()));
+    let request = AuthRequest::default();
+    let lookup_nanos = mean_nanos(texts.iter(), |text| keys.identify(text, &request, clock.wall()));
     // A runtime of its own needs a thread of its own.
     let written = std::thread::scope(|scope| scope.spawn(|| write_rates(&clock)).join());
     let (created_per_second, deleted_per_second) =
@@ -119,6 +120,7 @@ fn timing_leak(keys: &ApiKeys, texts: &[String], clock: &dyn Clock) -> anyhow::R
     let wrong: Vec<_> = ids.iter().map(|id| mint_with_id("tg", id)).collect::<Result<_, _>>()?;
     let unknown: Vec<_> = ids.iter().map(|_| mint("tg")).collect::<Result<_, _>>()?;
     let (mut one, mut other) = (Moments::default(), Moments::default());
+    let request = AuthRequest::default();
     for at in 0..TIMED {
         let mut both = [(&wrong, &mut one), (&unknown, &mut other)];
         // Alternate, so that periodic noise affects both.
@@ -126,7 +128,7 @@ fn timing_leak(keys: &ApiKeys, texts: &[String], clock: &dyn Clock) -> anyhow::R
         for (texts, moments) in both {
             let Some(text) = texts.get(at % texts.len().max(1)) else { continue };
             let stopwatch = Stopwatch::start();
-            std::hint::black_box(keys.identify(text, clock.wall()));
+            std::hint::black_box(keys.identify(text, &request, clock.wall()));
             let nanos = stopwatch.elapsed().as_secs_f64() * 1e9;
             // An interruption says nothing about the key.
             if nanos < 20_000.0 {

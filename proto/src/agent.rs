@@ -23,7 +23,7 @@ mod generated {
 pub const RECORDS_MAX: usize = 2_048;
 
 /// The newest feature level that brought records which an agent enforces.
-pub const FEATURE_LEVEL: u32 = 11;
+pub const FEATURE_LEVEL: u32 = 21;
 
 impl ReadRecordsRequest {
     /// An agent's request for these records.

@@ -25,7 +25,7 @@ features:
   - id: tiers
     title: tiers, and a [client's own quota](../customers.md#client-records)
   - id: key_quotas
-    title: an API key's own quota, and a route's `tiers`
+    title: an API key's own quota, a quota from a claim, and a route's `tiers`
     except:
       api: &skipped {text: "no"}
   - id: atomic

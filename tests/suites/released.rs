@@ -3,6 +3,7 @@
 //! `cargo xtask released` runs these tests: they need the folder of earlier versions, and one of
 //! them compiles a program.
 
+mod agents;
 mod compatibility;
 mod edges;
 mod openapi;

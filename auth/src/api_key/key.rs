@@ -1,13 +1,16 @@
 //! The stored form of an API key.
 
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use ipnet::IpNet;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Wall;
 
-use super::SecretHash;
+use super::{Minute, SecretHash};
 use crate::identity::QuotaOverride;
-use crate::{Identity, Proof, reasons};
+use crate::{Identity, Labels, Proof, network_contains, reasons};
 
 /// Secrets of one key that are valid at once: the current one and, during rotation, the previous
 /// one.
@@ -18,7 +21,7 @@ pub const SECRETS_MAX: usize = 2;
 pub struct ApiKey {
     /// The key's public ID: ten digits of base 62.
     pub id: Box<str>,
-    /// A label for operators; may be empty.
+    /// A name for operators; may be empty.
     pub name: Box<str>,
     /// The application or customer that it is for. Keys of one client share its limits.
     pub client: Box<str>,
@@ -32,6 +35,10 @@ pub struct ApiKey {
     pub scopes: Vec<Box<str>>,
     /// Per-key quota overrides.
     pub overrides: Vec<QuotaOverride>,
+    /// Notes for operators and expressions.
+    pub labels: Labels,
+    /// The networks from which it is accepted; empty for all.
+    pub allow_from: Vec<IpNet>,
     /// The key's status.
     pub status: KeyStatus,
     /// The newest first, at most [`SECRETS_MAX`].
@@ -48,6 +55,8 @@ pub struct CachedKey {
     pub(super) key: ApiKey,
     /// One for each secret.
     identities: [OnceLock<Arc<Identity>>; SECRETS_MAX],
+    /// The minute of the last use that the store was told.
+    noted: AtomicU32,
 }
 
 tollgate_core::named_enum! {
@@ -80,7 +89,23 @@ pub struct KeySecret {
 impl CachedKey {
     /// Wraps a key; its identity is built lazily.
     pub fn new(key: ApiKey) -> Self {
-        Self { key, identities: Default::default() }
+        Self { key, identities: Default::default(), noted: AtomicU32::new(0) }
+    }
+
+    /// Whether the key is accepted from this address.
+    pub fn allows_source(&self, source: Option<IpAddr>) -> bool {
+        let networks = &self.key.allow_from;
+        networks.is_empty()
+            || source.is_some_and(|source| networks.iter().any(|it| network_contains(it, source)))
+    }
+
+    /// Whether the store knows of a use in this minute.
+    pub(super) fn is_noted(&self, minute: Minute) -> bool {
+        self.noted.load(Ordering::Relaxed) == minute.0
+    }
+
+    pub(super) fn set_noted(&self, minute: Minute) {
+        self.noted.store(minute.0, Ordering::Relaxed);
     }
 
     /// Why the secret with this [tag](SecretHash::tag) is not accepted any more, if it is not.
@@ -131,6 +156,7 @@ impl ApiKey {
             roles: self.roles.clone(),
             scopes: self.scopes.clone(),
             overrides: self.overrides.clone(),
+            labels: (!self.labels.is_empty()).then(|| Arc::new(self.labels.clone())),
             ..Identity::default()
         }
     }

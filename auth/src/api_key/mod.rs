@@ -4,6 +4,7 @@
 //! key        issued here (`minted.rs`): looked up by its ID, then its secret is compared
 //!            imported: looked up by the digest of the whole key
 //! status     revealed only to a caller with the right secret
+//! network    the client's address must be known and allowed, if the key has `allow_from`
 //! Identity   the client, its tier, and its quota overrides
 //! ```
 //!
@@ -12,6 +13,7 @@
 
 pub(crate) mod basic;
 mod key;
+mod minute;
 mod pepper;
 #[cfg(test)]
 mod tests;
@@ -22,10 +24,11 @@ use std::time::Duration;
 use tollgate_core::time::{Monotonic, Wall};
 
 pub use self::key::{ApiKey, CachedKey, KeySecret, KeyStatus, SECRETS_MAX};
+pub use self::minute::Minute;
 pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SecretHash};
 use crate::minted::MintedToken;
 use crate::reasons;
-use crate::{AuthnResult, CredentialError, Unavailable};
+use crate::{AuthRequest, AuthnResult, CredentialError, Unavailable};
 
 /// Bytes of a key's text, at most. Those that are made here are shorter.
 pub const TEXT_BYTES_MAX: usize = 1_024;
@@ -46,6 +49,9 @@ pub trait ApiKeyStore: Send + Sync {
 
     /// Called when a presented key had to be loaded, since it may be used again.
     fn cache(&self, _id: &str) {}
+
+    /// Called when a key is accepted: once a minute while it is cached, and otherwise each time.
+    fn note_use(&self, id: &str, minute: Minute);
 
     /// Finds an imported key by its hash.
     fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>>;
@@ -101,8 +107,8 @@ impl ApiKeys {
         Self { settings, store }
     }
 
-    /// Authenticates a presented key.
-    pub fn identify(&self, text: &str, now: Wall) -> KeyLookup {
+    /// Authenticates a key that `request` presents.
+    pub fn identify(&self, text: &str, request: &AuthRequest<'_>, now: Wall) -> KeyLookup {
         let refused = |reason| AuthnResult::Invalid(CredentialError::Key(reason));
         let own = |result| KeyLookup { result, is_foreign: false };
         if text.len() > TEXT_BYTES_MAX {
@@ -123,7 +129,7 @@ impl ApiKeys {
                 if Arc::strong_count(&entry) == 1 {
                     self.store.cache(&entry.key.id);
                 }
-                own(self.check_status(&entry, secret, now))
+                own(self.admit(&entry, secret, request, now))
             }
             None => {
                 self.pad_refusal(started);
@@ -133,9 +139,15 @@ impl ApiKeys {
     }
 
     /// Authenticates Basic credentials. If they hold no key, they may be an imported key as a whole.
-    pub(crate) fn identify_basic(&self, credentials: &str, now: Wall) -> KeyLookup {
-        let decoded = basic::key(credentials).map(|key| self.identify(&key, now));
-        decoded.filter(|it| !it.is_foreign).unwrap_or_else(|| self.identify(credentials, now))
+    pub(crate) fn identify_basic(
+        &self,
+        credentials: &str,
+        request: &AuthRequest<'_>,
+        now: Wall,
+    ) -> KeyLookup {
+        let identify = |text: &str| self.identify(text, request, now);
+        let decoded = basic::key(credentials).map(|key| identify(&key));
+        decoded.filter(|it| !it.is_foreign).unwrap_or_else(|| identify(credentials))
     }
 
     /// Whether a text is or was an imported key, which must not go to a token's issuer.
@@ -203,8 +215,14 @@ impl ApiKeys {
         })
     }
 
-    /// Checks status and expiry once the secret is verified.
-    fn check_status(&self, entry: &CachedKey, secret: usize, now: Wall) -> AuthnResult {
+    /// Checks status, expiry and networks once the secret is verified, and notes the use.
+    fn admit(
+        &self,
+        entry: &CachedKey,
+        secret: usize,
+        request: &AuthRequest<'_>,
+        now: Wall,
+    ) -> AuthnResult {
         let key = &entry.key;
         let refused = match key.status {
             KeyStatus::Revoked if self.settings.is_revoked_unknown => {
@@ -213,7 +231,15 @@ impl ApiKeys {
             KeyStatus::Revoked => CredentialError::Suspended(reasons::REVOKED_KEY),
             KeyStatus::Suspended => CredentialError::Suspended(reasons::SUSPENDED_KEY),
             KeyStatus::Active if key.has_expired(now) => CredentialError::Key(reasons::EXPIRED_KEY),
+            KeyStatus::Active if !entry.allows_source(request.source) => {
+                CredentialError::Suspended(reasons::KEY_NETWORK)
+            }
             KeyStatus::Active => {
+                let minute = Minute::of(now);
+                if !entry.is_noted(minute) && !request.is_preview() {
+                    self.store.note_use(&key.id, minute);
+                    entry.set_noted(minute);
+                }
                 return AuthnResult::Verified(entry.identity(&self.settings.provider, secret));
             }
         };

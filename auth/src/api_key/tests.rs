@@ -20,6 +20,7 @@ struct FakeStore {
     keys: Mutex<HashMap<String, ApiKey>>,
     age: Mutex<Option<Duration>>,
     nanos: AtomicU64,
+    uses: Mutex<Vec<Minute>>,
 }
 
 impl ApiKeyStore for FakeStore {
@@ -31,6 +32,10 @@ impl ApiKeyStore for FakeStore {
         let key = self.keys.lock().get(id).cloned()?;
         self.nanos.fetch_add(KEY_READ_NANOS, Relaxed);
         Some(Arc::new(CachedKey::new(key)))
+    }
+
+    fn note_use(&self, _: &str, minute: Minute) {
+        self.uses.lock().push(minute);
     }
 
     fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>> {
@@ -91,7 +96,7 @@ impl Fixture {
     }
 
     fn verify(&self, text: &str) -> AuthnResult {
-        self.keys.identify(text, NOW).result
+        self.keys.identify(text, &AuthRequest::default(), NOW).result
     }
 }
 
@@ -149,8 +154,11 @@ fn wrong_secrets_get_identical_refusals() {
     let paused = fixture.add(|key| key.status = KeyStatus::Suspended);
     let expired = fixture.add(|key| key.expires = Some(NOW));
     let own = [&active, &revoked, &paused, &expired].map(|text| with_another_secret(text));
-    let actual: Vec<_> =
-        own.iter().chain([&unknown]).map(|text| fixture.keys.identify(text, NOW)).collect();
+    let actual: Vec<_> = own
+        .iter()
+        .chain([&unknown])
+        .map(|text| fixture.keys.identify(text, &AuthRequest::default(), NOW))
+        .collect();
     let expected = KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: false };
     assert!(actual.iter().all(|lookup| *lookup == expected), "{actual:?}");
 }
@@ -169,7 +177,7 @@ fn only_owner_learns_key_status() {
     let settings = ApiKeySettings { is_revoked_unknown: true, ..fixture.keys.settings.clone() };
     let strict = ApiKeys::new(settings, Arc::clone(&fixture.store) as _);
     assert_eq!(
-        strict.identify(&revoked, NOW).result,
+        strict.identify(&revoked, &AuthRequest::default(), NOW).result,
         refused(reasons::REVOKED_KEY_UNAUTHENTICATED)
     );
 }
@@ -198,14 +206,17 @@ fn both_secrets_work_during_rotation() {
 #[test]
 fn imported_key_is_found_by_hash() {
     let fixture = fixture();
-    assert!(fixture.keys.identify("sk-1234567890", NOW).is_foreign, "nobody here knows such");
+    assert!(
+        fixture.keys.identify("sk-1234567890", &AuthRequest::default(), NOW).is_foreign,
+        "nobody here knows such"
+    );
     let own = fixture.add(|_| {});
     let hash = fixture.peppers.hash(b"sk-1234567890");
     let secret = KeySecret { hash, is_imported: true, created: NOW, until: None };
     fixture.add(|key| key.secrets = vec![secret]);
     assert!(matches!(fixture.verify("sk-1234567890"), AuthnResult::Verified(_)));
     assert!(matches!(fixture.verify(&own), AuthnResult::Verified(_)));
-    let other = fixture.keys.identify("sk-1234567891", NOW);
+    let other = fixture.keys.identify("sk-1234567891", &AuthRequest::default(), NOW);
     assert_eq!(other, KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: true });
     assert_eq!(fixture.verify(&"k".repeat(TEXT_BYTES_MAX + 1)), refused(reasons::KEY_TOO_LONG));
 }
@@ -227,5 +238,45 @@ fn stale_store_reports_unavailable() {
     }
     let settings = ApiKeySettings { staleness_max: None, ..fixture.keys.settings.clone() };
     let lenient = ApiKeys::new(settings, Arc::clone(&fixture.store) as _);
-    assert!(matches!(lenient.identify(&text, NOW).result, AuthnResult::Verified(_)));
+    assert!(matches!(
+        lenient.identify(&text, &AuthRequest::default(), NOW).result,
+        AuthnResult::Verified(_)
+    ));
+}
+
+#[test]
+fn networks_need_a_known_address() {
+    let fixture = fixture();
+    let networks = ["192.0.2.0/24", "2001:db8::/32"].map(|text| text.parse().unwrap());
+    let text = fixture.add(|key| key.allow_from = networks.into());
+    for (source, is_allowed) in [
+        ("192.0.2.7", true),
+        ("::ffff:192.0.2.7", true),
+        ("2001:db8::1", true),
+        ("192.0.3.7", false),
+        ("", false),
+    ] {
+        let request = AuthRequest { source: source.parse().ok(), ..AuthRequest::default() };
+        let result = fixture.keys.identify(&text, &request, NOW).result;
+        let outside = AuthnResult::Invalid(CredentialError::Suspended(reasons::KEY_NETWORK));
+        assert_eq!(matches!(result, AuthnResult::Verified(_)), is_allowed, "{source}");
+        assert_eq!(result == outside, !is_allowed, "{source}");
+    }
+    assert_eq!(fixture.store.uses.lock().len(), 3);
+}
+
+#[test]
+fn only_accepted_requests_are_uses() {
+    let fixture = fixture();
+    let text = fixture.add(|_| {});
+    let context = vec![(crate::PREVIEW_KEY, "true")];
+    let preview = AuthRequest { context, ..AuthRequest::default() };
+    let explained = fixture.keys.identify(&text, &preview, NOW).result;
+    assert!(matches!(explained, AuthnResult::Verified(_)));
+    fixture.verify(&fixture.add(|key| key.status = KeyStatus::Suspended));
+    fixture.verify(&fixture.add(|key| key.expires = Some(NOW)));
+    fixture.verify(&fixture.add(|key| key.secrets[0].hash = SecretHash::NONE));
+    assert_eq!(*fixture.store.uses.lock(), []);
+    fixture.verify(&text);
+    assert_eq!(*fixture.store.uses.lock(), [Minute(16)]);
 }

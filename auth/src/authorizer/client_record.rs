@@ -6,6 +6,12 @@ use super::{AuthVerdict, Authorizer};
 use crate::{Denial, Identity, Proof, reasons};
 
 impl Authorizer {
+    /// Sets whether identities get the labels of their clients.
+    #[must_use]
+    pub fn with_client_labels(self, reads_labels: bool) -> Self {
+        Self { reads_labels, ..self }
+    }
+
     /// Whether the client of any of the identity's credentials is suspended.
     pub fn is_suspended(&self, identity: &Identity) -> bool {
         let Some(clients) = &self.clients else { return false };
@@ -19,6 +25,7 @@ impl Authorizer {
     #[inline]
     pub(super) fn apply_record(
         &self,
+        newer: &Self,
         identity: Arc<Identity>,
         is_assumed: bool,
         verdict: &mut AuthVerdict<'_>,
@@ -41,7 +48,9 @@ impl Authorizer {
             return Err(Denial::new(reasons::CLIENT_PROVIDER));
         }
         let is_suspended = record.is_suspended;
-        let identity = verdict.identity.insert(self.rename_tier(record.apply_to(identity)));
+        // A route of an earlier configuration has the conditions of the newer limits.
+        let identity = record.apply_to(identity, self.reads_labels || newer.reads_labels);
+        let identity = verdict.identity.insert(self.rename_tier(identity));
         if is_suspended {
             return Err(suspended());
         }

@@ -260,7 +260,8 @@ impl Authorizer {
             }
         }
         let AuthnResult::Verified(caller) = presumed.result else { return attempts };
-        let recorded = self.apply_record(Arc::clone(&caller), false, &mut AuthVerdict::undecided());
+        let recorded =
+            self.apply_record(self, Arc::clone(&caller), false, &mut AuthVerdict::undecided());
         let caller = recorded.unwrap_or(caller);
         let subject = if caller.is_anonymous { Subject::Nobody } else { Subject::Caller(&caller) };
         for (attempt, provider) in attempts.iter_mut().zip(of_route) {

@@ -74,6 +74,8 @@ pub struct Authorizer {
     renames: Arc<Renames>,
     /// Whether there is an `http` provider.
     has_services: bool,
+    /// Whether an expression reads `identity.labels`.
+    reads_labels: bool,
 }
 
 /// Common credential headers, possibly meant only for the upstream.
@@ -124,6 +126,7 @@ impl Authorizer {
             anonymous,
             clients: None,
             renames: Arc::default(),
+            reads_labels: false,
         }
     }
 
@@ -181,7 +184,7 @@ impl Authorizer {
             (Some(assumed), RouteAccess::Required { .. }) => (Arc::clone(assumed), Vec::new()),
             _ => self.authenticate(rule, newer, request, now).await?,
         };
-        let identity = self.apply_record(identity, assumed.is_some(), verdict)?;
+        let identity = self.apply_record(newer, identity, assumed.is_some(), verdict)?;
         if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
             return Err(rule.forbid(&identity, reasons::SCOPE));
         }

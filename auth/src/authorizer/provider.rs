@@ -168,8 +168,8 @@ impl Provider {
             ProviderKind::ApiKey { sources, is_forwarded, keys } => match find(sources, request) {
                 Ok(found) => {
                     let KeyLookup { result, is_foreign } = match found.source.has_scheme("Basic") {
-                        true => keys.identify_basic(&found.text, now),
-                        false => keys.identify(&found.text, now),
+                        true => keys.identify_basic(&found.text, request, now),
+                        false => keys.identify(&found.text, request, now),
                     };
                     AuthnAttempt::with_credential(found, result, is_foreign)
                         .forwarded_if(*is_forwarded)

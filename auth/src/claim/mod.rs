@@ -9,7 +9,7 @@ mod value;
 pub use self::path::has_stray_bracket;
 pub(crate) use self::path::{find, find_prefixed, is_prefixed};
 pub use self::value::ValueError;
-pub(crate) use self::value::{is_absent, key_text, list, scalar};
+pub(crate) use self::value::{hits, is_absent, key_text, list, scalar};
 
 /// A token's claims, as JSON.
 pub type Claims = serde_json::Map<String, serde_json::Value>;

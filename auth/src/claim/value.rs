@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use serde_json::{Number, Value};
+use tollgate_core::descriptor::HITS_MAX;
 
 /// From 2^53 on, a floating-point number stands for several integers.
 const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
@@ -23,6 +24,8 @@ pub enum ValueError {
     Inexact,
     #[error("the email address is not verified, according to `email_verified`")]
     Unverified,
+    #[error("the claim is not a whole number from 0 to 2^53")]
+    NotHits,
 }
 
 /// Issuers write an unset attribute as `null` or `""` (OpenID Connect Core §5.3.2).
@@ -55,6 +58,12 @@ pub(crate) fn key_text(value: &Value) -> Result<Option<Cow<'_, str>>, ValueError
             _ => Err(ValueError::Several),
         },
     }
+}
+
+/// A number of hits, in any spelling that [`key_text`] accepts; `None` if the value is absent.
+pub(crate) fn hits(value: &Value) -> Result<Option<u64>, ValueError> {
+    let Some(text) = key_text(value)? else { return Ok(None) };
+    text.parse().ok().filter(|hits| *hits <= HITS_MAX).map(Some).ok_or(ValueError::NotHits)
 }
 
 /// The elements of an array that are not absent, or a scalar as the only element.

@@ -1,11 +1,10 @@
 //! A customer's record, which overrides what its keys and tokens say.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tollgate_core::time::Wall;
 
-use super::{Identity, IdentityField, QuotaOverride};
+use super::{Identity, IdentityField, Labels, QuotaOverride};
 
 /// A client that has a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,8 +17,8 @@ pub struct Client {
     pub quotas: Vec<QuotaOverride>,
     /// The day on which its months start, from 1 to 31.
     pub billing_day: Option<u8>,
-    /// Notes for operators and for the usage export.
-    pub labels: BTreeMap<String, String>,
+    /// Notes for operators, expressions and the usage export.
+    pub labels: Labels,
     /// The providers whose credentials may name it.
     pub providers: Vec<Box<str>>,
     /// Whether all its requests are denied.
@@ -42,14 +41,19 @@ impl Client {
         self.providers.iter().any(|listed| **listed == *provider)
     }
 
-    /// `identity` with the tier and the quotas of this record.
-    pub fn apply_to(self: Arc<Self>, mut identity: Arc<Identity>) -> Arc<Identity> {
+    /// `identity` with the tier and the quotas of this record. It gets the labels only if they are
+    /// read, because a change copies the identity.
+    pub fn apply_to(
+        self: Arc<Self>,
+        mut identity: Arc<Identity>,
+        reads_labels: bool,
+    ) -> Arc<Identity> {
         if self.tier.is_some() && self.tier != identity.tier {
             let identity = Arc::make_mut(&mut identity);
             identity.tier.clone_from(&self.tier);
             identity.unusable.retain(|claim| claim.field != IdentityField::Tier);
         }
-        if !self.quotas.is_empty() {
+        if !self.quotas.is_empty() || reads_labels && !self.labels.is_empty() {
             Arc::make_mut(&mut identity).record = Some(self);
         }
         identity

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Identity, IdentityField, Proof};
 
 impl Identity {
-    /// The first identity, with what it lacks of a user, email, client and claims from the others.
-    /// A service that has only allowed the request is never the first.
+    /// The first identity, with what it lacks of a user, email, client, claims and labels from the
+    /// others. A service that has only allowed the request is never the first.
     pub(crate) fn merge(all: &[&Arc<Self>]) -> Self {
         let start = all.iter().position(|it| !it.is_anonymous || !it.is_from_service());
         let Some((first, others)) = all[start.unwrap_or(0)..].split_first() else {
@@ -31,6 +31,10 @@ impl Identity {
             if merged.claims.is_none() {
                 merged.claims.clone_from(&other.claims);
             }
+            if merged.labels.is_none() {
+                merged.labels.clone_from(&other.labels);
+            }
+            merged.claimed.extend_from_slice(&other.claimed);
             let is_needed = |field| match field {
                 IdentityField::User => merged.user.is_none(),
                 IdentityField::Email => merged.email.is_none(),
@@ -38,7 +42,7 @@ impl Identity {
                 IdentityField::Tier => {
                     first.client.is_none() && other.client.is_some() && merged.tier.is_none()
                 }
-                IdentityField::Roles | IdentityField::Scopes => false,
+                IdentityField::Roles | IdentityField::Scopes | IdentityField::Quota => false,
             };
             let unusable = other.unusable.iter().filter(|unusable| is_needed(unusable.field));
             merged.unusable.extend(unusable.cloned());
@@ -57,6 +61,7 @@ impl Identity {
             IdentityField::Client => {
                 self.client.clone_from(&source.client);
                 self.overrides.clone_from(&source.overrides);
+                self.labels = source.labels.clone().or(self.labels.take());
                 self.key = source.key.clone().or(self.key.take());
                 // A client's record lists the providers that may name it.
                 self.provider = Arc::clone(&source.provider);
@@ -66,6 +71,7 @@ impl Identity {
             IdentityField::Tier => self.tier.clone_from(&source.tier),
             IdentityField::Roles => self.roles.clone_from(&source.roles),
             IdentityField::Scopes => self.scopes.clone_from(&source.scopes),
+            IdentityField::Quota => self.claimed.clone_from(&source.claimed),
         }
         self.unusable.retain(|claim| claim.field != field);
         self.unusable.extend(source.unusable.iter().filter(|claim| claim.field == field).cloned());

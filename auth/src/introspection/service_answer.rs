@@ -114,9 +114,11 @@ fn add_headers(
     headers: &HeaderMap,
     mapping: &ClaimMapping,
 ) -> Result<usize, CallError> {
-    let ClaimMapping { user, email, client, tier, roles, scopes, .. } = mapping;
+    let ClaimMapping { user, email, client, tier, roles, scopes, limits, .. } = mapping;
     let mut bytes = 0;
-    for path in [user, email, client, tier, roles, scopes].into_iter().flatten() {
+    for path in
+        [user, email, client, tier, roles, scopes].into_iter().chain(limits.values()).flatten()
+    {
         let Some(name) = path.strip_prefix(HEADER_PREFIX) else { continue };
         let is_list = roles.contains(path) || scopes.contains(path);
         let is_separator =

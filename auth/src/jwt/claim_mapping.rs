@@ -1,11 +1,12 @@
 //! Maps claims to an identity.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use crate::claim::{self, ValueError};
-use crate::{Claims, Identity, IdentityField, UnusableClaim};
+use crate::{ClaimedQuota, Claims, Identity, IdentityField, UnusableClaim};
 
 /// The source of each [`Identity`] field, as paths of claims. The first claim that is present
 /// counts.
@@ -26,6 +27,8 @@ pub struct ClaimMapping {
     pub roles: Vec<Box<str>>,
     /// By default `scope`, `scp`: a list, or a text with spaces between them (RFC 8693 §4.2).
     pub scopes: Vec<Box<str>>,
+    /// The claims with the numbers of named limits, by the limit's name.
+    pub limits: BTreeMap<Box<str>, Vec<Box<str>>>,
     /// Precedes the user, to tell it from another issuer's.
     pub user_prefix: Box<str>,
     /// The same for the client.
@@ -42,6 +45,7 @@ impl Default for ClaimMapping {
             tier: paths(&["tier"]),
             roles: paths(&["roles"]),
             scopes: paths(&["scope", "scp"]),
+            limits: BTreeMap::new(),
             user_prefix: Box::default(),
             client_prefix: Box::default(),
         }
@@ -73,6 +77,12 @@ impl ClaimMapping {
             roles: reader.read(IdentityField::Roles, &self.roles, roles).unwrap_or_default(),
             scopes: reader.read(IdentityField::Scopes, &self.scopes, scopes).unwrap_or_default(),
             overrides: Vec::new(),
+            claimed: self
+                .limits
+                .iter()
+                .filter_map(|(limit, paths)| reader.quota(limit, paths))
+                .collect(),
+            labels: None,
             is_anonymous: false,
             unusable: reader.unusable,
             claims: Some(claims),
@@ -93,12 +103,26 @@ impl Reader<'_> {
         paths: &[Box<str>],
         convert: impl Fn(&Value) -> Result<Option<T>, ValueError>,
     ) -> Option<T> {
+        self.find(field, paths, convert)?.map_err(|unusable| self.unusable.push(unusable)).ok()
+    }
+
+    fn quota(&self, limit: &str, paths: &[Box<str>]) -> Option<ClaimedQuota> {
+        let hits = self.find(IdentityField::Quota, paths, claim::hits)?;
+        Some(ClaimedQuota { limit: limit.into(), hits })
+    }
+
+    /// The value of the first claim that is present.
+    fn find<T>(
+        &self,
+        field: IdentityField,
+        paths: &[Box<str>],
+        convert: impl Fn(&Value) -> Result<Option<T>, ValueError>,
+    ) -> Option<Result<T, UnusableClaim>> {
         let (path, converted) = paths.iter().find_map(|path| {
             let value = claim::find(self.claims, path).filter(|value| !claim::is_absent(value))?;
             Some((path, convert(value).transpose()?))
         })?;
-        let unusable = |error| UnusableClaim { field, path: path.clone(), error };
-        converted.map_err(|error| self.unusable.push(unusable(error))).ok()
+        Some(converted.map_err(|error| UnusableClaim { field, path: path.clone(), error }))
     }
 }
 

@@ -100,3 +100,23 @@ fn unverified_email_is_absent() {
     let claims = json!({"email": "u@example.com", "email_verified": true});
     assert!(identity(&ClaimMapping::default(), claims).email.is_some());
 }
+
+#[test]
+fn claimed_quota_is_a_whole_number() {
+    let limits = [("plan".into(), list(&["quota", "fallback"]))].into();
+    let mapping = ClaimMapping { limits, ..ClaimMapping::default() };
+    let read = |claims| {
+        let found = identity(&mapping, claims).claimed.pop();
+        found.map(|quota| quota.hits.map_err(|unusable| unusable.error))
+    };
+    for value in [json!(50), json!(50.0), json!("50"), json!([50])] {
+        assert_eq!(read(json!({"quota": value, "fallback": 1})), Some(Ok(50)), "{value}");
+    }
+    for value in [json!(-1), json!(0.5), json!("50/m"), json!((1_u64 << 53) + 1)] {
+        let claims = json!({"quota": value, "fallback": 1});
+        assert_eq!(read(claims), Some(Err(ValueError::NotHits)), "{value}");
+    }
+    assert_eq!(read(json!({"quota": true})), Some(Err(ValueError::Boolean)));
+    assert_eq!(read(json!({"quota": null, "fallback": 1})), Some(Ok(1)));
+    assert_eq!(read(json!({"quota": ""})), None);
+}

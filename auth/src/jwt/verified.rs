@@ -9,7 +9,7 @@ use super::binding::CertificateDigest;
 use super::claims::{RegisteredClaims, Validity};
 use super::jws::Signer;
 use super::{RevocationKey, Revocations, Settings};
-use crate::{Claims, Identity};
+use crate::{ClaimedQuota, Claims, Identity};
 
 /// Approximate overhead of a string in a list.
 const TEXT_BYTES: usize = 32;
@@ -36,6 +36,7 @@ impl VerifiedToken {
         let lists = identity.roles.iter().chain(&identity.scopes);
         // The other texts are few, and as long as in the claims at most.
         let copied: usize = lists.map(|text| text.len() + TEXT_BYTES).sum();
+        let copied = copied + identity.claimed.len() * (size_of::<ClaimedQuota>() + TEXT_BYTES);
         Self {
             identity: Arc::new(identity),
             registered,

@@ -1,4 +1,5 @@
-//! Chooses a caller's quota for a limit: its API key's, its client's, its tier's, or the limit's.
+//! Chooses a caller's quota for a limit: its API key's, its client's, its token's, its tier's, or
+//! the limit's.
 
 use std::time::Duration;
 
@@ -6,11 +7,17 @@ use tollgate_core::descriptor::{HITS_MAX, Override};
 use tollgate_core::limit::{Quota, QuotaSource};
 
 use super::{LimitAttribute, RouteLimit};
-use crate::{Client, Identity, KeyQuota, QuotaOverride, UnusableClaim};
+use crate::{ClaimedQuota, Client, Identity, KeyQuota, QuotaOverride, UnusableClaim};
 
 impl RouteLimit {
-    /// The identity's quota override, if any: from its API key, its client, or else its tier.
+    /// The identity's quota override, if any: from its API key, its client, its claims, or else its
+    /// tier.
     pub fn override_for(&self, identity: &Identity) -> Option<Override> {
+        if !identity.claimed.is_empty()
+            && let Some(quota) = self.claimed_quota(identity)
+        {
+            return Some(Override::Tier(quota));
+        }
         let mut quota = self.quota_for(
             &identity.overrides,
             identity.record.as_deref(),
@@ -77,8 +84,12 @@ impl RouteLimit {
     /// The unusable claim without which it cannot be enforced, because that claim selects its
     /// counter or its quota.
     pub(crate) fn blocking_claim<'i>(&self, identity: &'i Identity) -> Option<&'i UnusableClaim> {
-        if identity.unusable.is_empty() || self.is_shadow || self.quota.is_none() {
+        let is_plain = identity.unusable.is_empty() && identity.claimed.is_empty();
+        if is_plain || self.is_shadow || self.quota.is_none() {
             return None;
+        }
+        if let Some(ClaimedQuota { hits: Err(unusable), .. }) = self.claim_of(identity) {
+            return Some(unusable);
         }
         let for_quota = (!self.tiers.is_empty()).then_some(&LimitAttribute::Tier);
         let mut needed = self.by.iter().map(|(_, attribute)| attribute).chain(for_quota);
@@ -94,6 +105,24 @@ impl RouteLimit {
         let hits = (u128::from(hits) * window.as_nanos()).div_ceil(per.as_nanos());
         let quota = KeyQuota::Rate { hits: hits.min(HITS_MAX.into()) as u64, per: window, burst };
         self.quota_of(&QuotaOverride { limit: Box::default(), quota })
+    }
+
+    fn claim_of<'i>(&self, identity: &'i Identity) -> Option<&'i ClaimedQuota> {
+        identity.claimed.iter().find(|it| self.has_name(&it.limit) && self.is_per_identity())
+    }
+
+    /// The quota of a claim, unless an operator has given the key or the client its own.
+    #[inline(never)]
+    fn claimed_quota(&self, identity: &Identity) -> Option<Quota> {
+        let hits = *self.claim_of(identity)?.hits.as_ref().ok()?;
+        if self.quota_for(&identity.overrides, identity.record.as_deref(), None).is_some() {
+            return None;
+        }
+        let own = self.quota?;
+        // A token bucket refills at most one hit in a nanosecond.
+        let quota = own.with_limit(hits).or_else(|| own.with_limit(own.window.nanos()))?;
+        // Counters store the numbers of this source, which no report could look up either.
+        Some(Quota { source: QuotaSource::KEY, ..quota })
     }
 
     fn quota_of(&self, custom: &QuotaOverride) -> Option<Quota> {

@@ -55,6 +55,11 @@ impl Expression {
         self.0.header_names()
     }
 
+    /// Whether the expression reads `identity.labels`.
+    pub fn reads_labels(&self) -> bool {
+        self.0.reads_labels()
+    }
+
     /// Compiles an expression; see [`Policy::compile`].
     ///
     /// # Errors

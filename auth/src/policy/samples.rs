@@ -35,8 +35,8 @@ pub(super) fn check(
 ) -> Result<(), PolicyError> {
     let samples = SampleRequests::new(policy);
     let (bare, full) = (samples.bare(), samples.full());
-    let found =
-        [(&bare, anonymous()), (&full, token()), (&full, key())].map(|(request, identity)| {
+    let found = [(&bare, anonymous()), (&full, token()), (&full, key(policy))].map(
+        |(request, identity)| {
             let now = Wall::from_nanos(1_800_000_000 * NANOS_PER_SECOND);
             let context = PolicyContext {
                 request,
@@ -47,7 +47,8 @@ pub(super) fn check(
                 now,
             };
             run_sample(policy, &context, types)
-        });
+        },
+    );
     let mut error = None;
     for found in found {
         match found {
@@ -107,12 +108,14 @@ fn token() -> Identity {
     }
 }
 
-/// A client with an API key.
-fn key() -> Identity {
+/// A client with an API key, which has each label that the policy names.
+fn key(policy: &Policy) -> Identity {
+    let labels = policy.bound.selection(Table::Labels).names().iter();
     Identity {
         provider: "key".into(),
         client: Some("c".into()),
         tier: Some("t".into()),
+        labels: Some(Arc::new(labels.map(|name| (name.to_string(), "1".to_owned())).collect())),
         scopes: vec!["s".into()],
         ..Identity::default()
     }

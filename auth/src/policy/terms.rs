@@ -47,6 +47,11 @@ impl Policy {
         self.bound.variables.contains(variable)
     }
 
+    /// Whether the expression reads `identity.labels`.
+    pub fn reads_labels(&self) -> bool {
+        self.reads(Table::Labels.name())
+    }
+
     /// The parts of a request that this expression alone names.
     pub(crate) fn terms(&self) -> &Terms {
         self.terms.get_or_init(|| Box::new(Terms::new([self].into_iter())))

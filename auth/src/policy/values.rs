@@ -100,11 +100,14 @@ pub(super) fn to_json(value: &cel::Value) -> Value {
     }
 }
 
-/// Texts by name.
-pub(super) fn pairs<'a>(pairs: &[(&'a str, &'a str)], selection: &Selection) -> SizedValue<'a> {
+/// Texts by name. Of two with one name, the later counts.
+pub(super) fn pairs<'a>(
+    pairs: impl Iterator<Item = (&'a str, &'a str)>,
+    selection: &Selection,
+) -> SizedValue<'a> {
     let mut converter = Converter { size: 1 };
-    let pairs = pairs.iter().filter(|(name, _)| selection.has(name));
-    let map = pairs.map(|(name, text)| (key((*name).into()), converter.text((*text).into())));
+    let pairs = pairs.filter(|(name, _)| selection.has(name));
+    let map = pairs.map(|(name, text)| (key(name.into()), converter.text(text.into())));
     let map = CelMap::from(map.collect::<HashMap<_, _>>());
     SizedValue { value: Box::new(map), size: converter.size }
 }

@@ -21,7 +21,10 @@ pub(super) const ROOTS: [(&str, &[&str]); 7] = [
         "request",
         &["method", "path", "host", "query", "headers", "cookies", "body", "source_ip", "time"],
     ),
-    ("identity", &["user", "email", "client", "roles", "scopes", "tier", "provider", "anonymous"]),
+    (
+        "identity",
+        &["user", "email", "client", "roles", "scopes", "tier", "provider", "anonymous", "labels"],
+    ),
     ("claims", &[]),
     ("route", &[]),
     ("context", &[]),
@@ -43,6 +46,7 @@ tollgate_core::named_enum! {
         Query = "request.query",
         Claims = "claims",
         PolicyContext = "context",
+        Labels = "identity.labels",
         Body = "request.body",
         Cookies = "request.cookies",
         ResponseHeaders = "response.headers",
@@ -170,7 +174,8 @@ impl<'a> Variables<'a> {
             Table::Headers => values::headers(&request.headers, selection),
             Table::Query => values::query(request.target, selection),
             Table::Claims => values::claims(identity.claims.as_deref(), selection),
-            _ => values::pairs(&request.context, selection),
+            Table::Labels => values::pairs(identity.all_labels(), selection),
+            _ => values::pairs(request.context.iter().copied(), selection),
         })
     }
 

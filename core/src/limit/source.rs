@@ -26,7 +26,7 @@ impl QuotaSource {
     pub const LIMIT: Self = Self(1);
     /// A client's own quota.
     pub const CLIENT: Self = Self(2);
-    /// An API key's own quota.
+    /// A credential's own quota: an API key's, or that of a token's claim.
     pub const KEY: Self = Self(3);
 
     /// The quota of a tier, at the top of the file or in a route.

@@ -212,7 +212,7 @@ pub struct ReadRecordsResponse {
     /// One record per key, in request order.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<Record>,
-    /// The revision of the latest change to any record.
+    /// The revision of the latest change to any record, apart from the last uses of API keys.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// The time since the node last confirmed that its records were up to date.
@@ -267,6 +267,17 @@ pub struct Record {
     #[prost(bytes = "vec", tag = "2")]
     pub value: ::prost::alloc::vec::Vec<u8>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportKeyUsesRequest {
+    /// The last use of at most 2048 keys in minutes since the UNIX epoch, by the key's ID.
+    #[prost(btree_map = "string, uint32", tag = "1")]
+    pub minutes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportKeyUsesResponse {}
 /// Blocks are divided into 256 partitions by the first byte of their IDs. A partition's digest is
 /// the XOR, over its blocks, of the first 8 bytes of the SHA-256 of the ID and `until` (big-endian,
 /// all ones if unset).
@@ -495,6 +506,31 @@ pub mod agents_client {
                 .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "ReadBlocks"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reports the API keys that the agent has accepted. Older nodes lack this call.
+        pub async fn report_key_uses(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportKeyUsesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportKeyUsesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.agent.v1.Agents/ReportKeyUses",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "ReportKeyUses"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -551,6 +587,14 @@ pub mod agents_server {
             request: tonic::Request<super::ReadBlocksRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ReadBlocksResponse>,
+            tonic::Status,
+        >;
+        /// Reports the API keys that the agent has accepted. Older nodes lack this call.
+        async fn report_key_uses(
+            &self,
+            request: tonic::Request<super::ReportKeyUsesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportKeyUsesResponse>,
             tonic::Status,
         >;
     }
@@ -835,6 +879,51 @@ pub mod agents_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadBlocksSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.agent.v1.Agents/ReportKeyUses" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportKeyUsesSvc<T: Agents>(pub Arc<T>);
+                    impl<
+                        T: Agents,
+                    > tonic::server::UnaryService<super::ReportKeyUsesRequest>
+                    for ReportKeyUsesSvc<T> {
+                        type Response = super::ReportKeyUsesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportKeyUsesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agents>::report_key_uses(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportKeyUsesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -29,6 +29,32 @@ pub struct ApiKey {
     /// In seconds since the UNIX epoch. Unset if the key never expires.
     #[prost(uint64, optional, tag = "11")]
     pub expires: ::core::option::Option<u64>,
+    /// This field and the next are from feature level 21.
+    #[prost(btree_map = "string, string", tag = "12")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Networks in CIDR notation. If empty, the key works from everywhere.
+    #[prost(string, repeated, tag = "13")]
+    pub allow_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The last uses of the API keys whose IDs have one hash. From feature level 21.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyUses {
+    /// In minutes since the UNIX epoch, by the key's ID.
+    #[prost(btree_map = "string, uint32", tag = "1")]
+    pub minutes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u32,
+    >,
+}
+/// The time from which `KeyUses` has every use.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyUsesStart {
+    /// In seconds since the UNIX epoch.
+    #[prost(uint64, tag = "1")]
+    pub since: u64,
 }
 /// A quota for the key's client that overrides the limit's and the tier's.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -496,6 +522,9 @@ pub enum Status {
     Active = 0,
     Suspended = 1,
     Revoked = 2,
+    /// Active, but only for `allow_from`. Earlier versions ignore that field, and read an unknown
+    /// status as REVOKED.
+    Restricted = 3,
 }
 impl Status {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -507,6 +536,7 @@ impl Status {
             Self::Active => "ACTIVE",
             Self::Suspended => "SUSPENDED",
             Self::Revoked => "REVOKED",
+            Self::Restricted => "RESTRICTED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -515,6 +545,7 @@ impl Status {
             "ACTIVE" => Some(Self::Active),
             "SUSPENDED" => Some(Self::Suspended),
             "REVOKED" => Some(Self::Revoked),
+            "RESTRICTED" => Some(Self::Restricted),
             _ => None,
         }
     }

@@ -2552,13 +2552,28 @@ pub struct ApiKey {
     /// Warnings about the key, such as a tier that is not configured.
     #[prost(string, repeated, tag = "13")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Notes for operators, which expressions read as `identity.labels`.
+    #[prost(btree_map = "string, string", tag = "14")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The networks from which the key is accepted. If empty, all.
+    #[prost(string, repeated, tag = "15")]
+    pub allow_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The minute of the last recorded use, in RFC 3339 format. Empty if none is recorded.
+    #[prost(string, tag = "16")]
+    pub last_used_at: ::prost::alloc::string::String,
+    /// Whether the key has no recorded use, although uses have been recorded since its creation.
+    #[prost(bool, tag = "17")]
+    pub never_used: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApiKeysRequest {
     /// Only keys of this client.
     #[prost(string, tag = "1")]
     pub client: ::prost::alloc::string::String,
-    /// Only keys whose client or name contains this text, ignoring case.
+    /// Only keys whose client, name or label contains this text, ignoring case.
     #[prost(string, tag = "2")]
     pub contains: ::prost::alloc::string::String,
     /// Only keys with this status. If unspecified, all keys.
@@ -2570,6 +2585,10 @@ pub struct ListApiKeysRequest {
     /// The `next_page_token` of the previous response. Empty for the first page.
     #[prost(string, tag = "5")]
     pub page_token: ::prost::alloc::string::String,
+    /// Only keys that are known to be unused for this many seconds. Nodes up to 0.1.4 ignore this
+    /// field, and return all keys.
+    #[prost(uint32, tag = "6")]
+    pub unused_seconds: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListApiKeysResponse {
@@ -2578,6 +2597,9 @@ pub struct ListApiKeysResponse {
     /// The token for the next page. Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// Warnings about the filters, such as a time for which uses were not recorded.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetApiKeyRequest {
@@ -2617,6 +2639,15 @@ pub struct CreateApiKeyRequest {
     /// returns the same key and secret. Nodes up to 48efc3a ignore this field.
     #[prost(string, tag = "10")]
     pub idempotency_key: ::prost::alloc::string::String,
+    /// Notes for operators and expressions. Nodes up to 0.1.4 ignore this field and the next.
+    #[prost(btree_map = "string, string", tag = "11")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Addresses or networks from which the key is accepted. If empty, all.
+    #[prost(string, repeated, tag = "12")]
+    pub allow_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// An API key with its newly issued secret.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2674,6 +2705,16 @@ pub struct UpdateApiKeyRequest {
     pub status: i32,
     #[prost(bool, tag = "9")]
     pub dry_run: bool,
+    /// Sets these labels and keeps the others. An empty value removes one. Nodes up to 0.1.4 ignore
+    /// this field and the next.
+    #[prost(btree_map = "string, string", tag = "10")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Replaces all networks. An empty list allows every address.
+    #[prost(message, optional, tag = "11")]
+    pub allow_from: ::core::option::Option<Texts>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Texts {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tollgate_auth::Labels;
 use tollgate_core::plan::is_unprintable;
 
 use crate::placeholder::Placeholder;
@@ -20,6 +21,12 @@ const FIELD_BYTES_MAX: usize = 256;
 
 /// Roles, scopes and numbers of one key.
 const LIST_LEN_MAX: usize = 32;
+
+/// Bytes of the names and values of one key's labels, which share a record of 4 KiB with the rest.
+const LABELS_BYTES_MAX: usize = 1_024;
+
+/// The longest time for which a list can ask that keys were unused: ten years.
+pub const UNUSED_MAX: Duration = Duration::from_secs(3_650 * 24 * 60 * 60);
 
 /// Whether a name, a client, a tier, a role or a scope can be stored.
 ///
@@ -43,6 +50,21 @@ pub fn validate_field(field: &str, text: &str) -> Result<(), String> {
 pub fn validate_count(field: &str, count: usize) -> Result<(), String> {
     if count > LIST_LEN_MAX {
         return Err(format!("`{field}` must have at most {LIST_LEN_MAX} entries, found {count}"));
+    }
+    Ok(())
+}
+
+/// Whether a key can have all these labels.
+///
+/// # Errors
+/// Why not.
+pub fn validate_labels(labels: &Labels) -> Result<(), String> {
+    validate_count("labels", labels.len())?;
+    let bytes: usize = labels.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if bytes > LABELS_BYTES_MAX {
+        return Err(format!(
+            "`labels` must have at most {LABELS_BYTES_MAX} bytes together, found {bytes}"
+        ));
     }
     Ok(())
 }

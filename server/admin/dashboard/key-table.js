@@ -2,7 +2,7 @@
 
 import { clientLink } from "./client-link.js";
 import { el } from "./dom.js";
-import { NONE, capitalize, pairLines, relative } from "./format.js";
+import { NONE, capitalize, clock, pairLines, relative } from "./format.js";
 import { STATUS_CHANGES, changeKeyStatus, editKey, rotateKey } from "./key-dialogs.js";
 import { table } from "./table.js";
 import { badge, button, code, date, notStored } from "./widgets.js";
@@ -24,7 +24,12 @@ export function keyTable({ keys, end_with_node }, { onChange, isOfOneClient, too
     columns: [
       {
         title: "ID",
-        cell: (key) => [code(key.id), line(key.name), line(key.user && `User ${key.user}`)],
+        cell: (key) => [
+          code(key.id),
+          line(key.name),
+          line(key.user && `User ${key.user}`),
+          pairLines(key.labels).map(line),
+        ],
       },
       !isOfOneClient && {
         title: "Client",
@@ -40,9 +45,16 @@ export function keyTable({ keys, end_with_node }, { onChange, isOfOneClient, too
         },
         sort: (key) => key.tier ?? "",
       },
-      { title: "Roles and scopes", kind: "text", cell: access },
+      { title: "Access", kind: "text", cell: access },
       { title: "Status", cell: status, sort: state },
-      { title: "Created", cell: (key) => date(key.created_at), sort: (key) => key.created_at },
+      {
+        title: "Last used",
+        cell: (key) => [
+          lastUse(key),
+          el("small", { class: "line" }, "Created ", date(key.created_at)),
+        ],
+        sort: (key) => `${key.last_used_at ?? ""} ${key.created_at}`,
+      },
       {
         title: "Expires",
         cell: (key) =>
@@ -67,8 +79,17 @@ function line(text) {
 }
 
 /** @param {Key} key */
-function access({ roles, scopes }) {
-  const lists = Object.entries({ Roles: roles, Scopes: scopes }).filter(
+function lastUse({ last_used_at, is_never_used }) {
+  if (!last_used_at) return is_never_used ? "Never" : "Unknown";
+  // Only the minute is recorded.
+  const isRecent = Date.now() - Date.parse(last_used_at) < 60_000;
+  const text = isRecent ? "This minute" : relative(last_used_at);
+  return el("time", { datetime: last_used_at, title: clock(last_used_at) }, text);
+}
+
+/** @param {Key} key */
+function access({ roles, scopes, allow_from }) {
+  const lists = Object.entries({ Roles: roles, Scopes: scopes, "Only from": allow_from }).filter(
     ([, list]) => list.length > 0,
   );
   if (lists.length === 0) return NONE;

@@ -85,6 +85,7 @@ export const REASONS = {
   invalid_value: "unreadable value for a limit's key",
   issuer: "JWT has no valid issuer",
   json: "invalid JSON",
+  key_network: "API key not allowed from this address",
   keys_not_fetched: "JWKS not fetched yet",
   keys_not_refreshed: "JWKS refresh failed",
   keys_too_old: "JWKS out of date",

@@ -182,6 +182,10 @@ export interface Key {
   roles: string[];
   scopes: string[];
   limits: Values;
+  labels: Values;
+  allow_from: string[];
+  last_used_at: string | null;
+  is_never_used: boolean;
   status: string;
   created_at: string;
   expires_at: string | null;

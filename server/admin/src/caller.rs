@@ -1,6 +1,7 @@
 //! Converts a caller's identity to what operators see of it, and back for `explain`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use tollgate_admin_api::view::CallerView;
 use tollgate_auth::{Identity, QuotaOverride};
@@ -18,6 +19,7 @@ pub(crate) fn view(identity: &Identity) -> CallerView {
         roles: texts(&identity.roles),
         scopes: texts(&identity.scopes),
         limits: rates(&identity.overrides),
+        labels: identity.labels.as_deref().cloned().unwrap_or_default(),
     }
 }
 
@@ -49,6 +51,7 @@ pub(crate) fn identity(caller: &CallerView) -> ApiResult<Identity> {
         roles: texts(&caller.roles),
         scopes: texts(&caller.scopes),
         overrides: caller.limits.iter().map(quota).collect::<ApiResult<_>>()?,
+        labels: (!caller.labels.is_empty()).then(|| Arc::new(caller.labels.clone())),
         ..Identity::default()
     })
 }

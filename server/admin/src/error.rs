@@ -89,6 +89,7 @@ impl From<KeyError> for ApiError {
             KeyError::Revoked(_) | KeyError::Rotating(..) | KeyError::Busy | KeyError::NoPepper => {
                 Self::conflict(message)
             }
+            KeyError::Labels(_) => Self::bad_request(message),
             KeyError::OtherRequest => Self::new(codes::IDEMPOTENCY_CONFLICT, message),
             KeyError::IssuedAndGone(_) | KeyError::SecretUnavailable(_) => {
                 Self::new(codes::ALREADY_ISSUED, message)

@@ -37,6 +37,8 @@ pub struct Authorization {
     pub trusted_proxies: Vec<IpNet>,
     /// Forms of paths that pass.
     pub tolerated: PathOptions,
+    /// Whether an expression reads `identity.labels`.
+    pub reads_labels: bool,
     /// Limits charged for every request before authentication.
     pub before: Box<[RouteLimit]>,
     /// Limits on failed authentications.

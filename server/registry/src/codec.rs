@@ -78,7 +78,8 @@ fn encode_key(key: &ApiKey) -> Vec<u8> {
         until: secret.until.map(seconds),
     };
     let status = match key.status {
-        KeyStatus::Active => message::Status::Active,
+        KeyStatus::Active if key.allow_from.is_empty() => message::Status::Active,
+        KeyStatus::Active => message::Status::Restricted,
         KeyStatus::Suspended => message::Status::Suspended,
         KeyStatus::Revoked => message::Status::Revoked,
     };
@@ -94,6 +95,8 @@ fn encode_key(key: &ApiKey) -> Vec<u8> {
         secrets: key.secrets.iter().map(secret).collect(),
         created: seconds(key.created),
         expires: key.expires.map(seconds),
+        labels: key.labels.clone().into_iter().collect(),
+        allow_from: key.allow_from.iter().map(ToString::to_string).collect(),
     }
     .encode_to_vec()
 }
@@ -111,7 +114,7 @@ pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
     };
     // An unknown status from a later version is not treated as active.
     let status = match message::Status::try_from(key.status) {
-        Ok(message::Status::Active) => KeyStatus::Active,
+        Ok(message::Status::Active | message::Status::Restricted) => KeyStatus::Active,
         Ok(message::Status::Suspended) => KeyStatus::Suspended,
         Ok(message::Status::Revoked) | Err(_) => KeyStatus::Revoked,
     };
@@ -124,6 +127,8 @@ pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
         roles: texts(key.roles),
         scopes: texts(key.scopes),
         overrides: key.overrides.into_iter().map(decode_quota).collect(),
+        labels: key.labels.into_iter().collect(),
+        allow_from: key.allow_from.iter().map(|it| it.parse().ok()).collect::<Option<_>>()?,
         status,
         secrets: key.secrets.into_iter().map(secret).collect::<Option<_>>()?,
         created: from_seconds(key.created),

@@ -20,9 +20,9 @@ tollgate_runtime::declare_events! {
         ///   counter, or the ID and name of an admin token or API key.
         /// - `before` and `after`: the old and the new value, with `-` for none and `?` for unknown
         ///   hits. A counter has its hits, and an admin token its role, permissions and expiry. An
-        ///   API key has its status, client, tier, limits and any changed name. A rollout has its
-        ///   weight, phase and reason. An import has the number of keys per client, over several
-        ///   lines if needed.
+        ///   API key has its status, client, tier, limits, labels, networks and any changed name. A
+        ///   rollout has its weight, phase and reason. An import has the number of keys per client,
+        ///   over several lines if needed.
         ///
         /// The outcome is `unknown` if the cluster did not respond in time or the caller
         /// disconnected. The write may have been applied, or may still be; `resource` and `after`

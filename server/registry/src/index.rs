@@ -6,7 +6,7 @@
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
 use dashmap::{DashMap, Entry};
@@ -16,7 +16,7 @@ use tollgate_raft::meta::{Record, RecordWrite, Records};
 
 use crate::blocks::{Block, BlockId, BlockTable};
 use crate::revocations::is_scoped;
-use crate::tables::{BLOCKS, CLIENTS};
+use crate::tables::{BLOCKS, CLIENTS, is_of_key_uses};
 
 /// Enough shards that a writer, or a shard that grows, blocks few readers.
 const SHARDS: usize = 64;
@@ -31,6 +31,8 @@ pub(super) struct Index {
     pub(super) has_clients: Arc<AtomicBool>,
     /// Stays set after their deletion, which only costs lookups.
     pub(super) has_scoped_revocations: Arc<AtomicBool>,
+    /// A revision since which only the uses of API keys have changed. Those are not indexed.
+    revision: Arc<AtomicU64>,
 }
 
 /// The records and their count by prefix. Replaced whole when a leader's snapshot is installed.
@@ -73,9 +75,15 @@ impl Index {
         self.table.load().counts[usize::from(prefix)].load(Ordering::Relaxed)
     }
 
+    /// The earliest known revision at which `records` differed only in the uses of API keys.
+    pub(super) fn revision_of(&self, records: &Records) -> u64 {
+        self.revision.load(Ordering::Relaxed).min(records.revision())
+    }
+
     /// Forgets everything: another group begins.
     pub(super) fn clear(&self) {
         self.table.store(Arc::default());
+        self.revision.store(0, Ordering::Relaxed);
         self.blocks.replace(std::iter::empty());
         self.note_clients();
     }
@@ -142,7 +150,8 @@ impl ApplyWatcher for Index {
 
     fn on_records_written(&self, _index: u64, records: &Records, writes: &[RecordWrite]) {
         let table = self.table.load();
-        for RecordWrite { key, .. } in writes {
+        for RecordWrite { key, .. } in writes.iter().filter(|write| !is_of_key_uses(&write.key)) {
+            self.revision.store(records.revision(), Ordering::Relaxed);
             match records.get(key) {
                 record if let Some(id) = block_id(key) => self.blocks.update(|blocks| match record
                     .and_then(|record| Block::decode(record.value()))
@@ -159,8 +168,11 @@ impl ApplyWatcher for Index {
 
     fn on_records_restored(&self, records: &Records) {
         let table = Table::with_capacity(records.len());
-        let others = records.iter().filter(|record| block_id(record.key()).is_none());
-        others.for_each(|record| self.put(&table, record));
+        let is_indexed = |key: &[u8]| block_id(key).is_none() && !is_of_key_uses(key);
+        for record in records.iter().filter(|record| is_indexed(record.key())) {
+            self.put(&table, record);
+        }
+        self.revision.store(records.revision(), Ordering::Relaxed);
         self.table.store(Arc::new(table));
         self.note_clients();
         self.blocks.replace(BLOCKS.rows(records, None).map(|row| row.value));

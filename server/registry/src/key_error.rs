@@ -20,6 +20,9 @@ pub enum KeyError {
         until = rfc3339(*.1)
     )]
     Rotating(String, Wall),
+    /// The key would have too many labels.
+    #[error("{0}")]
+    Labels(String),
     /// An idempotency key was reused.
     #[error("the idempotency key was already used for another request; choose a new one")]
     OtherRequest,

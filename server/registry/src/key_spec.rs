@@ -1,6 +1,10 @@
 //! Parameters for creating and updating an API key, and the result.
 
-use tollgate_auth::{ApiKey, KeyStatus, QuotaOverride};
+use std::collections::BTreeMap;
+
+use ipnet::IpNet;
+use tollgate_admin_api::keys::validate_labels;
+use tollgate_auth::{ApiKey, KeyStatus, Labels, QuotaOverride};
 use tollgate_core::time::Wall;
 
 use super::KeyError;
@@ -33,6 +37,10 @@ pub struct KeySpec {
     pub scopes: Vec<Box<str>>,
     /// Per-key quota overrides.
     pub numbers: Vec<QuotaOverride>,
+    /// Notes for operators and expressions.
+    pub labels: Labels,
+    /// The networks from which it is accepted; empty for all.
+    pub allow_from: Vec<IpNet>,
     /// Expiry; `None` for never.
     pub expires: Option<Wall>,
 }
@@ -50,6 +58,10 @@ pub struct KeyUpdate {
     pub scopes: Option<Vec<Box<str>>>,
     /// The new limit overrides.
     pub numbers: Option<Vec<QuotaOverride>>,
+    /// The labels to set, or to remove with `None`. Others are unchanged.
+    pub labels: BTreeMap<String, Option<String>>,
+    /// The new networks; empty for all.
+    pub allow_from: Option<Vec<IpNet>>,
     /// The new expiry; `Some(None)` removes it.
     pub expires: Option<Option<Wall>>,
     /// The new status.
@@ -75,14 +87,22 @@ impl KeyUpdate {
         set(&mut key.overrides, self.numbers);
         set(&mut key.expires, self.expires);
         set(&mut key.status, self.status);
-        Ok(())
+        set(&mut key.allow_from, self.allow_from);
+        for (name, value) in self.labels {
+            match value {
+                Some(value) => key.labels.insert(name, value),
+                None => key.labels.remove(&name),
+            };
+        }
+        validate_labels(&key.labels).map_err(KeyError::Labels)
     }
 }
 
 impl KeySpec {
     /// Builds the key, without secrets.
     pub fn into_key(self, id: &str, now: Wall) -> ApiKey {
-        let Self { name, client, user, tier, roles, scopes, numbers, expires } = self;
+        let Self { name, client, user, tier, roles, scopes, numbers, labels, allow_from, expires } =
+            self;
         ApiKey {
             id: id.into(),
             name,
@@ -92,6 +112,8 @@ impl KeySpec {
             roles,
             scopes,
             overrides: numbers,
+            labels,
+            allow_from,
             status: KeyStatus::Active,
             secrets: Vec::new(),
             created: now,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tollgate_auth::{ApiKeyStore, CachedKey, SecretHash};
+use tollgate_auth::{ApiKeyStore, CachedKey, Minute, SecretHash};
 use tollgate_core::time::Monotonic;
 
 use super::{NEVER, RecordCache, Registry};
@@ -22,6 +22,10 @@ impl ApiKeyStore for Registry {
 
     fn cache(&self, id: &str) {
         self.key_cache.remember(id, || API_KEYS.lookup(self, id.as_bytes()));
+    }
+
+    fn note_use(&self, id: &str, minute: Minute) {
+        self.key_uses.recent.note(id, minute);
     }
 
     fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {

@@ -84,6 +84,7 @@ impl Registry {
         key: &ApiKey,
         call: Option<&IdempotentIssue>,
     ) -> Result<(), KeyError> {
+        self.start_recording(key.created);
         let mut writes = vec![self.put(key, 0)];
         writes.extend(call.map(|call| call.receipt(&key.id, key.created)));
         self.check_capacity(writes.len())?;

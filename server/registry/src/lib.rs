@@ -26,6 +26,7 @@ mod index;
 mod key_error;
 mod key_spec;
 mod key_store;
+mod key_uses;
 mod keys;
 mod names;
 mod provider_scope;
@@ -71,6 +72,8 @@ pub use self::idempotent_issue::IdempotentIssue;
 use self::index::Index;
 pub use self::key_error::KeyError;
 pub use self::key_spec::{IssuedKey, KeySpec, KeyUpdate};
+use self::key_uses::UseRecorder;
+pub use self::key_uses::{KeyUse, KeyUses};
 pub use self::keys::{ExternalKey, ImportSummary};
 pub use self::provider_scope::{ProviderScope, TokenProvider};
 pub use self::record_cache::RecordCache;
@@ -107,6 +110,7 @@ pub struct Registry {
     /// Only its owner can get a key into the cache.
     key_cache: DecodedCache<CachedKey>,
     client_cache: DecodedCache<Client>,
+    key_uses: UseRecorder,
     /// Whether a webhook wants the ends of rollouts.
     reports_ended_rollouts: AtomicBool,
     outdated_agents: OutdatedAgents,
@@ -138,6 +142,7 @@ impl Registry {
                 codec::decode_key(id, value).map(CachedKey::new)
             }),
             client_cache: DecodedCache::new(|name, value| Some(codec::decode_client(name, value))),
+            key_uses: UseRecorder::default(),
             reports_ended_rollouts: AtomicBool::new(false),
             outdated_agents: OutdatedAgents::default(),
             store: OnceLock::new(),
@@ -176,6 +181,7 @@ impl Registry {
 
     /// Notes a call from an agent of this feature level, if it cannot enforce all records.
     pub fn note_agent(&self, level: u32, address: impl FnOnce() -> String) {
+        self.key_uses.note_agent(level);
         let is_unenforced = |kind: &Kind| {
             level < kind.level && kind.readers == Readers::Agents && self.may_have(kind.prefix)
         };
@@ -337,9 +343,9 @@ impl Registry {
         metrics::set_registry(self.key_count(), REVOCATIONS.count(self), self.age(self.now()));
     }
 
-    /// The revision of the last change; each change has its own.
+    /// The revision of the last change; each change has its own. The use of a key is no change.
     pub fn revision(&self) -> u64 {
-        self.records().revision()
+        self.index.revision_of(&self.records())
     }
 
     fn records(&self) -> Records {

@@ -146,7 +146,7 @@ impl Registry {
         let has = |prefix| records.with_prefix(&[prefix]).next().is_some();
         Some(ReadRecordsResponse {
             records: request.records.iter().map(read).collect(),
-            revision: records.revision(),
+            revision: self.index.revision_of(&records),
             age: tollgate_core::time::saturating_nanos(age),
             has_imported_keys: has(IMPORTED_KEYS.prefix),
             has_revocations: has(REVOCATIONS.prefix),

@@ -32,6 +32,10 @@ declare_tables! {
     pub(crate) API_KEYS: ApiKey = b'k', LEVEL_OF_RECORDS, Agents, codec::API_KEY;
     /// The IDs of imported API keys, by a 4-byte pepper ID and the 32-byte digest of their text.
     pub(crate) IMPORTED_KEYS: Vec<u8> = b'i', LEVEL_OF_RECORDS, Agents, codec::BYTES;
+    /// The last uses of API keys, by a 2-byte hash of their IDs.
+    pub(crate) KEY_USES: message::KeyUses = b'u', LEVEL_OF_PLANS, Nodes, codec::lenient();
+    /// The time from which they are complete, in one record without an ID.
+    pub(crate) KEY_USES_START: message::KeyUsesStart = b'U', LEVEL_OF_PLANS, Nodes, codec::strict();
     /// Calls that issued a secret, by the SHA-256 of their idempotency key.
     pub(crate) RECEIPTS: message::IssueReceipt = b'q', LEVEL_OF_RECORDS, Nodes, codec::lenient();
     /// Revoked JWTs, by the SHA-256 of their issuer and subject.
@@ -77,12 +81,20 @@ impl Kind {
     }
 }
 
+/// Whether a record only tells when API keys were used, which no request and no cache depends on.
+pub(crate) fn is_of_key_uses(key: &[u8]) -> bool {
+    key.first().is_some_and(|prefix| [KEY_USES.prefix, KEY_USES_START.prefix].contains(prefix))
+}
+
 /// Whether a member of this level would store the written value, but not enforce all of it.
 pub(crate) fn exceeds_level(write: &RecordWrite, level: u32) -> bool {
     let (Some(value), Some(kind)) = (&write.value, Kind::of(&write.key)) else { return false };
-    if kind.prefix == API_KEYS.prefix && level < meta::LEVEL_OF_BLOCKS {
+    if kind.prefix == API_KEYS.prefix && level < meta::LEVEL_OF_PLANS {
+        let Some(key) = codec::decode_key("", value) else { return false };
         let is_new = |own: &QuotaOverride| !matches!(own.quota, KeyQuota::Rate { burst: None, .. });
-        return codec::decode_key("", value).is_some_and(|key| key.overrides.iter().any(is_new));
+        return !key.labels.is_empty()
+            || !key.allow_from.is_empty()
+            || level < meta::LEVEL_OF_BLOCKS && key.overrides.iter().any(is_new);
     }
     // The store refuses all writes below that level itself, and tells an unknown level apart.
     kind.level > level.max(meta::LEVEL_OF_RECORDS)

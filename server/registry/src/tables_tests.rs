@@ -58,3 +58,25 @@ fn released_kinds_keep_levels_and_readers() {
         }
     }
 }
+
+#[test]
+fn older_versions_never_accept_restricted_keys() {
+    use prost::Message as _;
+
+    let plain = ApiKey::default();
+    let labelled = ApiKey { labels: [("a".into(), "b".into())].into(), ..plain.clone() };
+    let restricted = ApiKey { allow_from: vec!["10.0.0.0/8".parse().unwrap()], ..plain.clone() };
+    for (key, is_new, status) in [(plain, false, 0), (labelled, true, 0), (restricted, true, 3)] {
+        let write = API_KEYS.put(b"a", &key);
+        assert_eq!(exceeds_level(&write, meta::LEVEL_OF_PLANS - 1), is_new);
+        assert!(!exceeds_level(&write, meta::LEVEL_OF_PLANS));
+        // Released versions read every status above 2 as revoked.
+        let value = write.value.unwrap();
+        assert_eq!(message::ApiKey::decode(&*value).unwrap().status, status);
+        let read = codec::decode_key("a", &value).unwrap();
+        assert_eq!(
+            (read.status, read.labels, read.allow_from),
+            (key.status, key.labels, key.allow_from)
+        );
+    }
+}

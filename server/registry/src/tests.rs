@@ -7,8 +7,8 @@ use tollgate_auth::KeyQuota;
 use tollgate_auth::jwt::{RevocationKey as Token, Revocations as _};
 use tollgate_auth::minted::MintedToken;
 use tollgate_auth::{
-    ApiKeySettings, ApiKeys, AuthnResult, CredentialError, KeyStatus, Peppers, QuotaOverride,
-    Unavailable, reasons,
+    ApiKeySettings, ApiKeys, AuthRequest, AuthnResult, CredentialError, KeyStatus, Peppers,
+    QuotaOverride, Unavailable, reasons,
 };
 use tollgate_config::IssueSettings;
 use tollgate_core::time::{ManualClock, Wall};
@@ -43,7 +43,9 @@ pub(super) fn verify(registry: &Arc<Registry>, text: &str, now: Wall) -> AuthnRe
         staleness_max: Some(Duration::from_secs(10)),
         is_revoked_unknown: false,
     };
-    ApiKeys::new(settings, Arc::clone(registry) as _).identify(text, now).result
+    ApiKeys::new(settings, Arc::clone(registry) as _)
+        .identify(text, &AuthRequest::default(), now)
+        .result
 }
 
 fn status(registry: &Registry, id: &str, status: KeyStatus) -> Result<(), KeyError> {
@@ -295,10 +297,13 @@ fn removed_node_accepts_no_keys() {
         is_revoked_unknown: false,
     };
     let keys = ApiKeys::new(settings, Arc::clone(&registry) as _);
-    assert!(matches!(keys.identify(&text, NOW).result, AuthnResult::Verified(_)));
+    assert!(matches!(
+        keys.identify(&text, &AuthRequest::default(), NOW).result,
+        AuthnResult::Verified(_)
+    ));
     removed.store(true, Ordering::Relaxed);
     assert_eq!(
-        keys.identify(&text, NOW).result,
+        keys.identify(&text, &AuthRequest::default(), NOW).result,
         AuthnResult::Unavailable(Unavailable(reasons::STALE_KEYS))
     );
 }

@@ -23,7 +23,7 @@ use tollgate_reload::{Reload, Role};
 use tollgate_runtime::drain::{DrainSignal, Signals};
 use tollgate_runtime::host::Host;
 use tollgate_runtime::systemd;
-use tollgate_service::agent::RecordFollower;
+use tollgate_service::agent::{RecordFollower, save_last_key_uses};
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
 use tollgate_service::edge_control::AttachedEdges;
@@ -157,7 +157,7 @@ pub(super) async fn serve(
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
-    finish(shutdown, &mut signals, &sender, costs, operators, telemetry).await?;
+    finish(shutdown, &mut signals, &sender, registry, costs, operators, telemetry).await?;
     Ok(shutdown.removed.watch().has_started())
 }
 
@@ -166,11 +166,16 @@ async fn finish(
     shutdown: &Shutdown,
     signals: &mut Signals,
     sender @ LedgerSender { decider, .. }: &LedgerSender<'_>,
+    registry: &Registry,
     costs: Option<PathBuf>,
     operators: AdminCores,
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
-    tokio::join!(decider.leases().return_all(), decider.backlog().stop(costs.as_deref(), sender));
+    tokio::join!(
+        decider.leases().return_all(),
+        decider.backlog().stop(costs.as_deref(), sender),
+        save_last_key_uses(decider, registry)
+    );
     shutdown.operators.start();
     shutdown::join(signals, || operators.join()).await?;
     shutdown::wait(signals, telemetry.finish()).await

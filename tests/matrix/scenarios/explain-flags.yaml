@@ -15,7 +15,8 @@ steps:
   - {show: explain --domain tollgate --entry limit=explained --entry client=x --hits 6 --exit-code, expect: {exit: 6}}
   - show: "explain --domain d --entry a=b --${it}"
     each: ["url=http://a/", method=PUT, "header=a:b", body=1, "client-ip=::1", principal=a, route=a,
-           as-user=a, as-client=a, as-tier=a, as-provider=a, as-role=a, as-scope=a, as-limit=a=1/s]
+           as-user=a, as-client=a, as-tier=a, as-provider=a, as-role=a, as-scope=a, as-limit=a=1/s,
+           as-label=a=b]
     expect: {exit: 2}
   - {show: "explain ${it} --method PUT", each: [--entry=a=b, --descriptor=a=b, --domain=d, --exit-code], expect: {exit: 2}}
   - {show: "explain --url http://a?x=1 -H host:other.test", expect: {route: hosted, status: 200}}

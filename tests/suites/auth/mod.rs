@@ -22,6 +22,7 @@ mod identity_headers;
 mod introspection;
 mod jwks;
 mod jwt_differential;
+mod key_uses;
 mod layer;
 mod lookalikes;
 mod oidc_provider;

@@ -21,7 +21,7 @@ use crate::listeners::closed::create_token;
 
 /// A request's route and kind, the command that ends it, and the logged reason. `NAME` is the key's
 /// client and the token's user and ID.
-const CASES: [[&str; 3]; 12] = [
+const CASES: [[&str; 3]; 14] = [
     ["keys/socket", "keys revoke ID --yes", "revoked_key"],
     ["keys/events", "keys delete ID --yes", "unknown_key"],
     ["keys/flood", "keys rotate ID --overlap 0s", "unknown_key"],
@@ -34,6 +34,8 @@ const CASES: [[&str; 3]; 12] = [
     ["users/socket", "revocations create --issuer ISSUER --token NAME", "revoked"],
     ["open/socket", "blocks create --reason x --ip ADDRESS", "blocked"],
     ["keys/socket", "keys rotate ID --overlap 1h", ""],
+    ["keys/events", "keys update ID --allow-from 192.0.2.0/24", "key_network"],
+    ["both/events", "keys update ID --allow-from ADDRESS", ""],
 ];
 
 struct Fixture {

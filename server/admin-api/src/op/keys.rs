@@ -17,10 +17,13 @@ operations! { KeyOperations:
     ListKeys {
         /// Filters by client.
         client: Option<String>,
-        /// Filters by text in the client or name.
+        /// Filters by text in the client, the name or a label's `NAME=VALUE`.
         contains: Option<String>,
         /// Filters by status.
         status: Option<String> = Param::new(Kind::OneOf(&["", "active", "suspended", "revoked"])),
+        /// Returns only keys that are known to be unused for this long. Time before a key's
+        /// creation, or in which uses were not recorded, does not count.
+        unused_seconds: usize = Param::count(0, crate::keys::UNUSED_MAX.as_secs() as usize),
         after: Option<String> = AFTER,
         limit: usize = PAGE_SIZE,
     } -> view::Keys;
@@ -82,6 +85,14 @@ pub struct CreateKeyRequest {
     /// for a concurrency limit, a calendar window or credits.
     #[cfg_attr(feature = "schema", schemars(extend("x-quotas" = true)))]
     pub limits: BTreeMap<String, String>,
+    /// Notes for operators, which expressions read as `identity.labels`. At most 32, with 1,024
+    /// bytes together.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// At most 32 addresses or networks, such as `192.0.2.0/24`, from which the key is accepted.
+    /// Default: all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow_from: Vec<String>,
     /// Time until the key expires. Default: 0, which means never.
     pub expires_seconds: u64,
     /// Up to 128 printable ASCII characters. For at least 30 days, a repeat with the same admin
@@ -106,6 +117,12 @@ pub struct UpdateKeyRequest {
     /// Replaces all rate overrides.
     #[cfg_attr(feature = "schema", schemars(extend("x-quotas" = true)))]
     pub limits: Option<BTreeMap<String, String>>,
+    /// Sets these labels and keeps the others. An empty string or null removes one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, Option<String>>,
+    /// Replaces all networks. An empty list allows every address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow_from: Option<Vec<String>>,
     /// Time from now until the key expires. 0 means never.
     pub expires_seconds: Option<u64>,
     /// `active`, `suspended` or `revoked`. Revocation is permanent.

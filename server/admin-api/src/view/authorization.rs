@@ -65,6 +65,9 @@ pub struct CallerView {
     /// The rates of an API key that override named limits, such as `{"plan": "500/m"}`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<String, String>,
+    /// The labels of an API key.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
 }
 
 /// A request header.

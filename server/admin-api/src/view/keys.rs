@@ -27,6 +27,18 @@ pub struct KeyRow {
     pub scopes: Vec<String>,
     /// Quotas that override named limits for this key, such as `{"plan": "500/m", "streams": "16"}`.
     pub limits: BTreeMap<String, String>,
+    /// Notes for operators and expressions.
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
+    /// The networks from which the key is accepted. If empty, all.
+    #[serde(default)]
+    pub allow_from: Vec<String>,
+    /// The minute of the last recorded use. Null if none is recorded.
+    #[serde(default)]
+    pub last_used_at: Option<String>,
+    /// Whether the key has no recorded use, although uses have been recorded since its creation.
+    #[serde(default)]
+    pub is_never_used: bool,
     /// `active`, `suspended` or `revoked`.
     pub status: String,
     /// The creation time.
@@ -65,6 +77,9 @@ pub struct Keys {
     pub next: Option<String>,
     /// Whether keys are kept in memory only, and lost on shutdown.
     pub end_with_node: bool,
+    /// Warnings about the filters, such as a time for which uses were not recorded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response of `POST /v1/keys` and `POST /v1/keys/ID/rotate`.

@@ -20,6 +20,7 @@ const CALLER_FIELDS = [
   { name: "roles", label: "Roles (one per line)", flag: "--as-role", rows: 2 },
   { name: "scopes", label: "Scopes (one per line)", flag: "--as-scope", rows: 2 },
   { name: "limits", label: "Rate overrides (limit=rate per line)", flag: "--as-limit", rows: 2 },
+  { name: "labels", label: "Key's labels (name=value per line)", flag: "--as-label", rows: 2 },
 ];
 
 /** @param {import("../types.js").Context} context @returns {import("../types.js").Page} */
@@ -121,6 +122,7 @@ function callerOf(values) {
     given.map((one) => [one.name, one.rows ? items(one) : values[one.name]]),
   );
   caller.limits &&= Object.fromEntries(pairs(caller.limits.join("\n"), "="));
+  caller.labels &&= Object.fromEntries(pairs(caller.labels.join("\n"), "="));
   const flags = given.flatMap((one) => items(one).flatMap((item) => [one.flag, item]));
   return { caller: given.length > 0 ? caller : undefined, flags };
 }

@@ -25,7 +25,7 @@ export default function keys(context) {
       "Search API keys",
       "Search",
       context.go,
-      field("Client or name contains", "contains", { value: contains, type: "search" }),
+      field("Client, name or label contains", "contains", { value: contains, type: "search" }),
     ),
     receive(activity) {
       audit.add(activity);

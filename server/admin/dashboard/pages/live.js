@@ -2,7 +2,7 @@
 
 import { clientLine } from "../client-link.js";
 import { el } from "../dom.js";
-import { NONE, clock, duration, number, shortLabel } from "../format.js";
+import { NONE, clock, duration, number, pairLines, shortLabel } from "../format.js";
 import { API_NAMES, reasonLabel } from "../labels.js";
 import { table } from "../table.js";
 import { badge, code, field, form, limitLink, link } from "../widgets.js";
@@ -121,7 +121,7 @@ function explainLink(row) {
   }
   const request = /^(\S+) (\S*\/\S*)$/.exec(row.subject);
   if (!request || row.subject.endsWith("…")) return NONE;
-  const { roles, scopes, limits = {}, ...names } = row.caller ?? {};
+  const { roles, scopes, limits = {}, labels = {}, ...names } = row.caller ?? {};
   const parameters = {
     method: request[1],
     url: `http://${request[2]}`,
@@ -131,9 +131,8 @@ function explainLink(row) {
     ...names,
     roles: roles?.join("\n"),
     scopes: scopes?.join("\n"),
-    limits: Object.entries(limits)
-      .map((pair) => pair.join("="))
-      .join("\n"),
+    limits: pairLines(limits).join("\n"),
+    labels: pairLines(labels).join("\n"),
   };
   return link("explain", parameters, text);
 }

@@ -11,7 +11,7 @@ use tollgate_admin_api::view::{
 };
 use tollgate_auth::{
     AuthRequest, AuthVerdict, AuthnResult, CertificateNames, CredentialError, Fingerprint, Headers,
-    Identity, LimitAttribute, ROUTE_KEY, Uncounted,
+    Identity, LimitAttribute, PREVIEW_KEY, ROUTE_KEY, Uncounted, reasons,
 };
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::time::Wall;
@@ -76,6 +76,7 @@ async fn explain_decision(
     let reading = reader.map(|it| it.read(request.method, &request.headers, body));
     let mut auth = request.clone();
     auth.context.extend(reading.iter().flat_map(|it| it.entries()));
+    auth.context.push((PREVIEW_KEY, "true"));
     let (authorizer, now) = (&active.authorization.authorizer, decider.ledger().time_range());
     let mut verdict = match &assumed {
         Some(identity) => authorizer.authorize_as(identity, &auth, now).await,
@@ -112,6 +113,11 @@ async fn explain_decision(
     if auth.source.is_none() && limits.counters.iter().any(counts_address) {
         omissions
             .push("a limit is keyed by client IP, but no IP was given; pass `--client-ip`".into());
+    }
+    let is_outside =
+        verdict.outcome.as_ref().is_err_and(|it| it.reason == reasons::KEY_NETWORK.name());
+    if auth.source.is_none() && is_outside {
+        omissions.push("the API key has networks, but no IP was given; pass `--client-ip`".into());
     }
     let explained = ExplainedRequest {
         edge,

@@ -24,6 +24,7 @@ pub(super) async fn list(
         client: non_empty(message.client),
         contains: non_empty(message.contains),
         status: status(message.status)?.map(|it| KeyStatus::from(it).name().to_owned()),
+        unused_seconds: message.unused_seconds as usize,
         after: non_empty(message.page_token),
         limit,
     };
@@ -31,6 +32,7 @@ pub(super) async fn list(
     Ok(ListApiKeysResponse {
         keys: page.keys.into_iter().map(key).collect(),
         next_page_token: page.next.unwrap_or_default(),
+        warnings: page.warnings,
     })
 }
 
@@ -51,6 +53,8 @@ pub(super) async fn create(
         roles: message.roles,
         scopes: message.scopes,
         limits: message.limits,
+        labels: message.labels,
+        allow_from: message.allow_from,
         expires_seconds: message.expires_seconds,
         idempotency_key: message.idempotency_key,
     };
@@ -78,6 +82,8 @@ pub(super) async fn update(
         roles: message.roles.map(|roles| roles.texts),
         scopes: message.scopes.map(|scopes| scopes.texts),
         limits: message.limits.map(|limits| limits.rates),
+        labels: message.labels.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+        allow_from: message.allow_from.map(|networks| networks.texts),
         expires_seconds: message.expires_seconds,
         status: status(message.status)?,
     };
@@ -146,6 +152,10 @@ fn key(row: KeyRow) -> ApiKey {
         roles: row.roles,
         scopes: row.scopes,
         limits: row.limits,
+        labels: row.labels,
+        allow_from: row.allow_from,
+        last_used_at: row.last_used_at.unwrap_or_default(),
+        never_used: row.is_never_used,
         status: status.into(),
         created_at: row.created_at,
         expires_at: row.expires_at.unwrap_or_default(),

@@ -33,6 +33,8 @@ impl Handle<op::CreateKey> for KeyHandler<'_> {
             roles,
             scopes,
             limits,
+            labels,
+            allow_from,
             expires_seconds,
             idempotency_key: _,
         } = &request;
@@ -41,8 +43,11 @@ impl Handle<op::CreateKey> for KeyHandler<'_> {
         for (name, text) in limits {
             quotas.insert(name, parse_quota(name, text)?.to_string());
         }
-        let parameters =
+        let mut parameters =
             json!(["create", client, name, user, tier, roles, scopes, quotas, expires_seconds]);
+        if !labels.is_empty() || !allow_from.is_empty() {
+            parameters = json!([parameters, labels, allow_from]);
+        }
         let issue = self.idempotent_call(&field, &call.headers, &parameters)?;
         self.once(write, issue.as_ref(), self.add(write, issue.as_ref(), request)).await
     }

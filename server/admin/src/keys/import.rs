@@ -83,7 +83,7 @@ impl KeyHandler<'_> {
         }
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let issuing = &active.authorization.issuing;
-        let validator = KeyValidator { personal: &active.authorization.personal, now };
+        let validator = KeyValidator::new(&active, self.registry, now);
         let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {
             let text = validate_key_text(&key, allow_placeholders).map_err(ApiError::bad_request);
             let spec = text.and_then(|()| validator.spec(of));
@@ -110,9 +110,21 @@ impl KeyHandler<'_> {
 /// Whether a stored key is not what an import describes. A lifetime counts from each import anew,
 /// so only its presence is compared.
 fn differs(stored: &ApiKey, spec: &KeySpec) -> bool {
-    let KeySpec { name, client: _, user, tier, roles, scopes, numbers, expires } = spec;
+    let KeySpec {
+        name,
+        client: _,
+        user,
+        tier,
+        roles,
+        scopes,
+        numbers,
+        labels,
+        allow_from,
+        expires,
+    } = spec;
     (name, user, tier) != (&stored.name, &stored.user, &stored.tier)
         || (roles, scopes, numbers) != (&stored.roles, &stored.scopes, &stored.overrides)
+        || (labels, allow_from) != (&stored.labels, &stored.allow_from)
         || expires.is_some() != stored.expires.is_some()
         || stored.status != KeyStatus::Active
 }

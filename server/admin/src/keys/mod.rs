@@ -16,7 +16,9 @@ use tollgate_config::KeyQuotaText;
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
-use tollgate_registry::{IdempotentIssue, IssuedKey, KeyError, Registry, TrailEntry};
+use tollgate_registry::{
+    IdempotentIssue, IssuedKey, KeyError, KeyUse, KeyUses, Registry, TrailEntry,
+};
 use tollgate_service::decide::{DecideError, Decider};
 use tollgate_telemetry::time_format::rfc3339;
 
@@ -37,20 +39,30 @@ pub(crate) struct KeyHandler<'a> {
 
 impl Handle<op::ListKeys> for KeyHandler<'_> {
     async fn handle(self, op: op::ListKeys, _: &Call) -> ApiResult<Keys> {
-        let op::ListKeys { client, contains, status, after, limit } = op;
+        let op::ListKeys { client, contains, status, unused_seconds, after, limit } = op;
+        let (now, uses) = (self.decider.ledger().wall(), self.registry.key_uses());
+        let unused = (unused_seconds > 0).then(|| Duration::from_secs(unused_seconds as u64));
+        if unused.is_some() {
+            request::require_plans("finding unused API keys", self.registry.level())?;
+        }
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
         let is_match = |key: &ApiKey| {
             client.as_ref().is_none_or(|client| *key.client == **client)
                 && status.as_ref().is_none_or(|status| key.status.name() == status)
-                && contains
-                    .as_ref()
-                    .is_none_or(|part| has(&key.client, part) || has(&key.name, part))
+                && contains.as_ref().is_none_or(|part| {
+                    let mut labels =
+                        key.labels.iter().map(|(name, value)| format!("{name}={value}"));
+                    has(&key.client, part)
+                        || has(&key.name, part)
+                        || labels.any(|it| has(&it, part))
+                })
+                && unused.is_none_or(|length| uses.of(key).is_unused_for(length, now))
         };
         let (keys, has_more) = self.registry.list_keys(after.as_deref(), limit, is_match);
         let next = keys.last().filter(|_| has_more).map(|key| key.id.to_string());
-        let now = self.decider.ledger().wall();
+        let warnings = Vec::from_iter(unused.and_then(|length| unrecorded(&uses, length, now)));
         let keys = keys.iter().map(|key| self.row(key, now)).collect();
-        Ok(Keys { keys, next, end_with_node: !self.registry.is_durable() })
+        Ok(Keys { keys, next, end_with_node: !self.registry.is_durable(), warnings })
     }
 }
 
@@ -67,8 +79,7 @@ impl Handle<op::ChangeKey> for KeyHandler<'_> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
         let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
-        let change =
-            KeyValidator { personal: &active.authorization.personal, now }.change(request)?;
+        let change = KeyValidator::new(&active, self.registry, now).change(request)?;
         let overrides = change.numbers.iter().flatten();
         warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
         self.find(id).await?;
@@ -128,11 +139,12 @@ impl KeyHandler<'_> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let authorization = &active.authorization;
         let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
-        let spec = KeyValidator { personal: &authorization.personal, now }.spec(request)?;
+        let spec = KeyValidator::new(&active, self.registry, now).spec(request)?;
         warnings.extend(spec.numbers.iter().filter_map(|own| warnings::burst(&active, own)));
         let row = |key: &ApiKey| {
             warnings.extend(warnings::replaced_tier(&active, key));
-            KeyRow { warnings, ..row(key, now) }
+            warnings.extend(self.older_agents(key, now));
+            KeyRow { warnings, is_never_used: true, ..row(key, now) }
         };
         if dry_run {
             // The real key will get another ID.
@@ -216,10 +228,22 @@ impl KeyHandler<'_> {
         let tier = key.tier.iter().filter(|_| !authorization.tiers.is_empty());
         let ignored = key.overrides.iter().filter_map(|own| warnings::own_rate(&active, own));
         let warnings = tier.filter_map(|tier| warnings::tier(&active, tier)).chain(ignored);
+        let warnings = warnings.chain(warnings::replaced_tier(&active, key));
+        let KeyUse { last, unused_since } = self.registry.key_uses().of(key);
         KeyRow {
-            warnings: warnings.chain(warnings::replaced_tier(&active, key)).collect(),
+            warnings: warnings.chain(self.older_agents(key, now)).collect(),
+            last_used_at: last.map(|minute| rfc3339(minute.start())),
+            is_never_used: last.is_none() && unused_since == Some(key.created),
             ..row(key, now)
         }
+    }
+
+    /// A warning if the key has networks while an agent is too old to check them.
+    fn older_agents(&self, key: &ApiKey, now: Wall) -> Option<String> {
+        (!key.allow_from.is_empty() && self.registry.key_uses().since() > Some(now)).then(|| {
+            "agents of an older version reject this key, because it has `allow_from`; upgrade them"
+                .to_owned()
+        })
     }
 
     /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
@@ -229,6 +253,19 @@ impl KeyHandler<'_> {
         let clocks = clocks.filter(|_| expires_seconds > 0);
         tier.into_iter().chain(warnings::lifetime(expires_seconds)).chain(clocks).collect()
     }
+}
+
+/// A warning if uses have not been recorded for as long as a list asks.
+fn unrecorded(uses: &KeyUses<'_>, length: Duration, now: Wall) -> Option<String> {
+    let reason = match uses.since() {
+        Some(since) if since.plus(length) <= now => return None,
+        Some(since) if since > now => {
+            "agents of an older version report no uses; upgrade them".to_owned()
+        }
+        Some(since) => format!("uses are recorded only since {}", rfc3339(since)),
+        None => "no uses are recorded yet".to_owned(),
+    };
+    Some(format!("no API key is known to be unused for that long, because {reason}"))
 }
 
 fn audit_key(
@@ -250,8 +287,12 @@ fn describe(key: &ApiKey) -> String {
     let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
     let lists = lists.map(|(name, list)| (name, list.join(",")));
     let expires = key.expires.map(|expires| ("expires", rfc3339(expires)));
-    for (name, value) in tier.chain(lists).chain(expires) {
+    let allow_from = (!key.allow_from.is_empty()).then(|| ("allow_from", networks(key).join(",")));
+    for (name, value) in tier.chain(lists).chain(expires).chain(allow_from) {
         text.push_str(&format!(" {name}={}", quote(&value)));
+    }
+    for (name, value) in &key.labels {
+        text.push_str(&format!(" label.{name}={}", quote(value)));
     }
     for QuotaOverride { limit, quota } in &key.overrides {
         text.push_str(&format!(" {limit}={}", KeyQuotaText(*quota)));
@@ -265,6 +306,10 @@ pub(crate) fn quote(name: &str) -> String {
     if name.contains(is_separator) { format!("{name:?}") } else { name.to_owned() }
 }
 
+fn networks(key: &ApiKey) -> Vec<String> {
+    key.allow_from.iter().map(ToString::to_string).collect()
+}
+
 fn row(key: &ApiKey, now: Wall) -> KeyRow {
     let secrets = key.secrets.iter().filter(|secret| secret.is_valid_at(now));
     KeyRow {
@@ -276,6 +321,10 @@ fn row(key: &ApiKey, now: Wall) -> KeyRow {
         roles: caller::texts(&key.roles),
         scopes: caller::texts(&key.scopes),
         limits: caller::rates(&key.overrides),
+        labels: key.labels.clone(),
+        allow_from: networks(key),
+        last_used_at: None,
+        is_never_used: false,
         status: key.status.name().to_owned(),
         created_at: rfc3339(key.created),
         expires_at: key.expires.map(rfc3339),

@@ -3,22 +3,34 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tollgate_admin_api::keys::{validate_count, validate_field};
+use ipnet::IpNet;
+use tollgate_admin_api::keys::{validate_count, validate_field, validate_labels};
 use tollgate_admin_api::op::{CreateKeyRequest, UpdateKeyRequest};
-use tollgate_auth::{KeyQuota, KeyStatus, QuotaOverride, RouteLimit};
+use tollgate_auth::{KeyQuota, KeyStatus, Labels, QuotaOverride, RouteLimit, parse_network};
 use tollgate_config::{KeyQuotaText, Rate, excerpt};
 use tollgate_core::time::Wall;
-use tollgate_registry::{KeySpec, KeyUpdate};
+use tollgate_raft::meta::LEVEL_OF_PLANS;
+use tollgate_registry::{KeySpec, KeyUpdate, Registry};
+use tollgate_service::snapshot::ActiveConfig;
 
 use crate::error::{ApiError, ApiResult};
 
+/// The longest name of a label.
+const LABEL_NAME_BYTES_MAX: usize = 63;
+
 /// Validates key requests against the active configuration's per-client limits.
 pub(super) struct KeyValidator<'a> {
-    pub(super) personal: &'a [RouteLimit],
-    pub(super) now: Wall,
+    personal: &'a [RouteLimit],
+    /// The cluster's feature level.
+    level: u32,
+    now: Wall,
 }
 
-impl KeyValidator<'_> {
+impl<'a> KeyValidator<'a> {
+    pub(super) fn new(active: &'a ActiveConfig, registry: &Registry, now: Wall) -> Self {
+        Self { personal: &active.authorization.personal, level: registry.level(), now }
+    }
+
     pub(super) fn spec(&self, request: CreateKeyRequest) -> ApiResult<KeySpec> {
         let CreateKeyRequest {
             client,
@@ -28,6 +40,8 @@ impl KeyValidator<'_> {
             roles,
             scopes,
             limits,
+            labels,
+            allow_from,
             expires_seconds,
             ..
         } = request;
@@ -41,6 +55,11 @@ impl KeyValidator<'_> {
                 "`client` is required: name the client that owns the API key",
             ));
         }
+        let labels =
+            self.labels(labels.into_iter().map(|(name, value)| (name, Some(value))).collect())?;
+        let labels: Labels =
+            labels.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        validate_labels(&labels).map_err(ApiError::bad_request)?;
         Ok(KeySpec {
             name: text("name", name)?,
             client: text("client", client)?,
@@ -49,27 +68,89 @@ impl KeyValidator<'_> {
             roles: texts("roles", roles)?,
             scopes: texts("scopes", scopes)?,
             numbers: numbers(self.personal, limits)?,
+            labels,
+            allow_from: self.networks(&allow_from)?,
             expires: self.expires(expires_seconds),
         })
     }
 
     pub(super) fn change(&self, request: UpdateKeyRequest) -> ApiResult<KeyUpdate> {
-        let UpdateKeyRequest { name, tier, roles, scopes, limits, expires_seconds, status } =
-            request;
+        let UpdateKeyRequest {
+            name,
+            tier,
+            roles,
+            scopes,
+            limits,
+            labels,
+            allow_from,
+            expires_seconds,
+            status,
+        } = request;
         Ok(KeyUpdate {
             name: name.map(|name| text("name", name)).transpose()?,
             tier: tier.map(|tier| optional("tier", tier)).transpose()?,
             roles: roles.map(|roles| texts("roles", roles)).transpose()?,
             scopes: scopes.map(|scopes| texts("scopes", scopes)).transpose()?,
             numbers: limits.map(|limits| numbers(self.personal, limits)).transpose()?,
+            labels: self.labels(labels)?,
+            allow_from: allow_from.map(|texts| self.networks(&texts)).transpose()?,
             expires: expires_seconds.map(|seconds| self.expires(seconds)),
             status: status.map(KeyStatus::from),
         })
     }
 
+    /// The labels to set, and with `None` those to remove.
+    fn labels(
+        &self,
+        labels: BTreeMap<String, Option<String>>,
+    ) -> ApiResult<BTreeMap<String, Option<String>>> {
+        let label = |(name, value): (String, Option<String>)| {
+            let Some(value) = optional("labels", value.unwrap_or_default())? else {
+                return Ok((name, None));
+            };
+            self.check_level("labels")?;
+            Ok((label_name(name)?, Some(value.into())))
+        };
+        labels.into_iter().map(label).collect()
+    }
+
+    fn networks(&self, texts: &[String]) -> ApiResult<Vec<IpNet>> {
+        check_count("allow_from", texts.len())?;
+        let mut networks = Vec::new();
+        for text in texts {
+            self.check_level("allow_from")?;
+            let network = parse_network(text).ok_or_else(|| {
+                ApiError::bad_request(format!(
+                    "invalid `allow_from` entry `{}`: expected an address or a network, such as \
+                     `192.0.2.0/24`",
+                    excerpt(text)
+                ))
+            })?;
+            networks.push(network.trunc());
+        }
+        networks.sort_unstable();
+        networks.dedup();
+        Ok(networks)
+    }
+
+    fn check_level(&self, field: &str) -> ApiResult<()> {
+        require_plans(&format!("an API key's `{field}`"), self.level)
+    }
+
     fn expires(&self, seconds: u64) -> Option<Wall> {
         (seconds > 0).then(|| self.now.plus(Duration::from_secs(seconds)))
     }
+}
+
+/// Refuses a feature that some member would ignore.
+pub(super) fn require_plans(feature: &str, level: u32) -> ApiResult<()> {
+    if level >= LEVEL_OF_PLANS {
+        return Ok(());
+    }
+    Err(ApiError::conflict(format!(
+        "feature level {LEVEL_OF_PLANS} is required for {feature}, but the cluster has level \
+         {level}; upgrade all members, and remove `cluster.max_feature_level`"
+    )))
 }
 
 /// Validates own quotas for the `personal` limits.
@@ -137,6 +218,18 @@ pub(crate) fn numbers(
         Ok(number)
     };
     limits.into_iter().map(number).collect()
+}
+
+/// A key's label replaces its client's of the same name, so both have the same names.
+fn label_name(name: String) -> ApiResult<String> {
+    let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-_./".contains(letter);
+    if (1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_valid) {
+        return Ok(name);
+    }
+    Err(ApiError::bad_request(format!(
+        "invalid label `{}`: expected 1 to {LABEL_NAME_BYTES_MAX} letters, digits, `-`, `_`, `.` or `/`",
+        excerpt(&name)
+    )))
 }
 
 pub(super) fn parse_quota(limit: &str, text: &str) -> ApiResult<KeyQuotaText> {

@@ -113,3 +113,63 @@ routes: [{id: a, auth: keys, limits: [plan]}]";
     }
     assert_eq!(fixture.registry.key_count(), 1);
 }
+
+#[test]
+fn invalid_labels_and_networks_are_refused() {
+    use serde_json::{Value, json};
+
+    let fixture = Fixture::new();
+    let labels = |names: std::ops::Range<u8>| -> Value {
+        names.map(|name| (name.to_string(), "v".repeat(250))).collect()
+    };
+    let status = |method, path: &str, body: Value| {
+        fixture.respond(&Caller::owner(0), method, path, "", &body.to_string()).status()
+    };
+    for (field, value, expected) in [
+        ("allow_from", json!([""]), 400),
+        ("allow_from", json!(["10.0.0.0/33"]), 400),
+        ("allow_from", json!(vec!["10.0.0.1"; 33]), 400),
+        ("labels", json!({"a b": "c"}), 400),
+        ("labels", labels(0..5), 400),
+        ("labels", labels(0..4), 200),
+    ] {
+        let body = json!({"client": "acme", field: value});
+        assert_eq!(status("POST", "/v1/keys", body), expected, "{field}: {value}");
+    }
+    let (keys, _) = fixture.registry.list_keys(None, 9, |_| true);
+    let path = format!("/v1/keys/{}", keys[0].id);
+    assert_eq!(status("PATCH", &path, json!({"labels": labels(4..5)})), 400);
+    assert_eq!(status("PATCH", &path, json!({"labels": {"0": null, "4": "v".repeat(250)}})), 200);
+    // A repeat with other networks must not return a key that lacks them.
+    for (networks, expected) in [(json!([]), 200), (json!(["10.0.0.1"]), 409)] {
+        let body =
+            json!({"client": "a", "allow_from": networks, "idempotency_key": "k".repeat(32)});
+        assert_eq!(status("POST", "/v1/keys", body), expected);
+    }
+}
+
+#[test]
+fn grpc_sets_labels_and_networks() {
+    let fixture = Fixture::new();
+    run(async {
+        let message = CreateApiKeyRequest {
+            client: "acme".into(),
+            labels: [("env".into(), "ci".into())].into(),
+            allow_from: vec!["10.1.2.3/8".into(), "::ffff:192.0.2.7".into()],
+            ..Default::default()
+        };
+        let issued: ApiKeyIssued =
+            call(&fixture, OPERATOR, "CreateApiKey", &message).await.unwrap();
+        let created = issued.api_key.unwrap();
+        assert_eq!(created.allow_from, ["10.0.0.0/8", "192.0.2.7/32"]);
+        assert_eq!((&created.labels, created.never_used), (&message.labels, true));
+        let message = UpdateApiKeyRequest {
+            id: created.id,
+            labels: [("env".into(), String::new())].into(),
+            allow_from: Some(tollgate_proto::v1::Texts::default()),
+            ..Default::default()
+        };
+        let key: ApiKey = call(&fixture, OPERATOR, "UpdateApiKey", &message).await.unwrap();
+        assert!(key.labels.is_empty() && key.allow_from.is_empty(), "{key:?}");
+    });
+}

@@ -3,6 +3,7 @@
 use clap::Args;
 use tollgate_admin_api::view::CallerView;
 
+use crate::clients::parse_pair;
 use crate::keys::parse_quota;
 
 /// An identity that stands in for the request's credentials.
@@ -29,13 +30,24 @@ pub(super) struct CallerArgs {
     /// Assume an API key with this rate or number of slots; repeatable
     #[arg(long, value_name = "LIMIT=RATE", value_parser = parse_quota, requires = "url")]
     as_limit: Vec<(String, String)>,
+    /// Assume an API key with this label; repeatable
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair, requires = "url")]
+    as_label: Vec<(String, String)>,
 }
 
 impl CallerArgs {
     /// `None` without any of the flags.
     pub(super) fn view(&self) -> Option<CallerView> {
-        let Self { as_user, as_client, as_tier, as_provider, as_role, as_scope, as_limit } =
-            self.clone();
+        let Self {
+            as_user,
+            as_client,
+            as_tier,
+            as_provider,
+            as_role,
+            as_scope,
+            as_limit,
+            as_label,
+        } = self.clone();
         let caller = CallerView {
             provider: as_provider,
             user: as_user,
@@ -44,6 +56,7 @@ impl CallerArgs {
             roles: as_role,
             scopes: as_scope,
             limits: as_limit.into_iter().collect(),
+            labels: as_label.into_iter().collect(),
         };
         (caller != CallerView::default()).then_some(caller)
     }

@@ -45,7 +45,7 @@ Examples:
 
 /// The flags that describe an HTTP request. Requiring `--url` is not enough, because clap waives a
 /// required flag that conflicts with a given one.
-const REQUEST_FLAGS: [&str; 14] = [
+const REQUEST_FLAGS: [&str; 15] = [
     "method",
     "headers",
     "body",
@@ -58,6 +58,7 @@ const REQUEST_FLAGS: [&str; 14] = [
     "as_tier",
     "as_provider",
     "as_role",
+    "as_label",
     "as_scope",
     "as_limit",
 ];

@@ -27,31 +27,39 @@ Examples:
         override the tier's quota for the limit `plan`
   tollgate keys create --client acme --limit streams=16
         allow 16 requests in flight in the concurrency limit `streams`
+  tollgate keys create --client acme --label env=ci --allow-from 192.0.2.0/24
   tollgate keys create --client acme -o name > key";
 
 pub(super) const LIST_HELP: &str = "\
+The last use has the precision of a minute, and can take a minute to appear. It
+is `unknown` if none is recorded, but the key is older than the recording.
+`--unused` counts only the time in which uses were recorded.
+
 Examples:
   tollgate keys list
   tollgate keys list --client acme -o json | jq '.keys[].id'
-  tollgate keys list --status suspended";
+  tollgate keys list --status suspended
+  tollgate keys list --status active --unused 90d";
 
 pub(super) const SHOW_HELP: &str = "\
 Examples:
   tollgate keys show ID";
 
 pub(super) const UPDATE_HELP: &str = "\
-Each flag replaces the whole attribute, and attributes without a flag stay
-unchanged. A new tier or quota applies immediately to the same counter, so
-used quota stays used.
+Each flag replaces the whole attribute, but `--label` keeps the other labels.
+Attributes without a flag stay unchanged. A new tier or quota applies
+immediately to the same counter, so used quota stays used.
 
 Examples:
   tollgate keys update ID --tier enterprise
   tollgate keys update ID --limit plan=500/m --limit writes=20/m
   tollgate keys update ID --no-limits
+  tollgate keys update ID --label env=prod --label trial=
+  tollgate keys update ID --allow-from 192.0.2.0/24,2001:db8::/32
   tollgate keys update ID --expires 30d --dry-run";
 
 pub(super) const ROTATE_HELP: &str = "\
-The key keeps its ID, client, limits and used quota. A key has at most two
+The key keeps its ID, attributes, last use and used quota. A key has at most two
 valid secrets. While both are valid, you can rotate only with `--overlap 0s`,
 which invalidates both immediately.
 

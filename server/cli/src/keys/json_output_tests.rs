@@ -17,6 +17,10 @@ fn key() -> KeyRow {
         roles: vec![text()],
         scopes: vec![text()],
         limits: [(text(), text())].into(),
+        labels: [(text(), text())].into(),
+        allow_from: vec![text()],
+        last_used_at: some(),
+        is_never_used: true,
         status: text(),
         created_at: text(),
         expires_at: some(),
@@ -28,12 +32,13 @@ fn key() -> KeyRow {
 
 #[test]
 fn keys_have_their_fields() {
-    let expected = "client created_at expires_at id is_expired limits limits.x name roles scopes \
+    let expected = "allow_from client created_at expires_at id is_expired is_never_used labels \
+                    labels.x last_used_at limits limits.x name roles scopes \
                     secrets secrets[].created_at secrets[].ends_at secrets[].is_imported status \
                     tier user warnings";
     assert_eq!(fields(&key()), expected);
-    let page = Keys { keys: Vec::new(), next: some(), end_with_node: true };
-    assert_eq!(fields(&page), "end_with_node keys next");
+    let page = Keys { keys: Vec::new(), next: some(), end_with_node: true, warnings: vec![text()] };
+    assert_eq!(fields(&page), "end_with_node keys next warnings");
     let issued = KeyIssued {
         issued: key(),
         key: some(),
@@ -42,10 +47,10 @@ fn keys_have_their_fields() {
         dry_run: true,
     };
     let issued = fields(&issued);
-    assert!(issued.starts_with("dry_run end_with_node issued issued.client"), "{issued}");
+    assert!(issued.starts_with("dry_run end_with_node issued issued.allow_from"), "{issued}");
     assert!(issued.ends_with("issued.user issued.warnings key repeated"), "{issued}");
     let changed = KeyChanged { before: key(), after: None, dry_run: true };
-    assert!(fields(&changed).starts_with("after before before.client"));
+    assert!(fields(&changed).starts_with("after before before.allow_from"));
 }
 
 #[test]

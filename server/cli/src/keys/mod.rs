@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
-use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
+use tollgate_admin_api::keys::{ROTATION_OVERLAP_MAX, UNUSED_MAX};
 use tollgate_admin_api::op::{self, RequestedStatus, UpdateKeyRequest};
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 use tollgate_config::KeyQuotaText;
@@ -22,6 +22,7 @@ use self::help::{
 };
 use self::import::ImportKeysArgs;
 use super::client::{AdminClient, Reply, Watch, rows};
+use super::clients::parse_pair;
 use super::confirm::{ConfirmArgs, RunMode};
 use super::duration;
 use super::error::{CliError, CliResult};
@@ -64,12 +65,15 @@ enum KeysCommand {
         /// Only keys of this client
         #[arg(long, default_value = "")]
         client: String,
-        /// Only keys whose client or name contains this text
+        /// Only keys whose client, name or label contains this text
         #[arg(long, value_name = "TEXT", default_value = "")]
         contains: String,
         /// Only keys with this status
         #[arg(long)]
         status: Option<Status>,
+        /// Only keys that are known to be unused for this long, such as `90d`
+        #[arg(long, value_name = "TIME", value_parser = unused)]
+        unused: Option<Duration>,
         /// Maximum number of rows, from 1 to 1000 [default: all]
         #[arg(short, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
         n: Option<u32>,
@@ -83,7 +87,7 @@ enum KeysCommand {
         /// Key ID: the ten characters before the last `_` of the key
         id: String,
     },
-    /// Change a key's name, tier, roles, scopes, limits or expiry
+    /// Change a key's name, tier, roles, scopes, limits, labels, networks or expiry
     #[command(after_help = UPDATE_HELP)]
     Update {
         /// Key ID: the ten characters before the last `_` of the key
@@ -93,6 +97,9 @@ enum KeysCommand {
         /// Remove the key's `--limit` overrides
         #[arg(long, conflicts_with = "limits")]
         no_limits: bool,
+        /// Remove the key's `--allow-from` networks
+        #[arg(long, conflicts_with = "allow_from")]
+        allow_anywhere: bool,
         /// Print the change without applying it
         #[arg(long)]
         dry_run: bool,
@@ -160,6 +167,12 @@ struct KeyAttributes {
     /// `plan=500/m,burst=50`, `plan=unlimited`, or `streams=16` for a concurrency limit; repeatable
     #[arg(long = "limit", value_name = "LIMIT=RATE", value_parser = parse_quota)]
     limits: Vec<(String, String)>,
+    /// Note for operators and policies (`identity.labels`); repeatable, and an empty value removes it
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_pair)]
+    labels: Vec<(String, String)>,
+    /// Address or network from which the key is accepted, such as `192.0.2.0/24`; repeatable
+    #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
+    allow_from: Vec<String>,
     /// Lifetime from now, such as `12h` or `90d`, or `never`
     #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
     expires: Option<Duration>,
@@ -179,6 +192,26 @@ tollgate_core::named_enum! {
 }
 
 impl KeyAttributes {
+    /// The attributes of a new key, without its owner.
+    fn into_new(self) -> Result<op::CreateKeyRequest, CliError> {
+        let given = self.into_change()?;
+        Ok(op::CreateKeyRequest {
+            name: given.name.unwrap_or_default(),
+            tier: given.tier.unwrap_or_default(),
+            roles: given.roles.unwrap_or_default(),
+            scopes: given.scopes.unwrap_or_default(),
+            limits: given.limits.unwrap_or_default(),
+            labels: given
+                .labels
+                .into_iter()
+                .filter_map(|(name, value)| Some((name, value?)))
+                .collect(),
+            allow_from: given.allow_from.unwrap_or_default(),
+            expires_seconds: given.expires_seconds.unwrap_or_default(),
+            ..op::CreateKeyRequest::default()
+        })
+    }
+
     /// The fields of a body, without those that are not given.
     fn into_change(self) -> Result<UpdateKeyRequest, CliError> {
         // Not in `parse_quota`: the released exit code of an invalid rate is 1, not 2.
@@ -194,6 +227,8 @@ impl KeyAttributes {
             roles: Some(self.roles).filter(|roles| !roles.is_empty()),
             scopes: Some(self.scopes).filter(|scopes| !scopes.is_empty()),
             limits: Some(BTreeMap::from_iter(self.limits)).filter(|limits| !limits.is_empty()),
+            labels: self.labels.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+            allow_from: Some(self.allow_from).filter(|networks| !networks.is_empty()),
             expires_seconds: self.expires.map(|ttl| ttl.as_secs()),
             status: None,
         })
@@ -210,6 +245,10 @@ fn overlap(text: &str) -> Result<Duration, String> {
     duration::parse_within(text, Duration::ZERO..=ROTATION_OVERLAP_MAX)
 }
 
+fn unused(text: &str) -> Result<Duration, String> {
+    duration::parse_within(text, Duration::from_secs(1)..=UNUSED_MAX)
+}
+
 /// The longest finite key lifetime.
 const TTL_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
@@ -223,25 +262,24 @@ impl KeysArgs {
         let admin = &self.reach;
         match self.command.clone() {
             KeysCommand::Create { client, user, known, idempotency_key, dry_run } => {
-                let given = known.into_change()?;
-                let body = op::CreateKeyRequest {
-                    client,
-                    user,
-                    name: given.name.unwrap_or_default(),
-                    tier: given.tier.unwrap_or_default(),
-                    roles: given.roles.unwrap_or_default(),
-                    scopes: given.scopes.unwrap_or_default(),
-                    limits: given.limits.unwrap_or_default(),
-                    expires_seconds: given.expires_seconds.unwrap_or_default(),
-                    idempotency_key: idempotency_key.unwrap_or_default(),
-                };
+                let idempotency_key = idempotency_key.unwrap_or_default();
+                let body =
+                    op::CreateKeyRequest { client, user, idempotency_key, ..known.into_new()? };
                 let verb = if dry_run { "Would create" } else { "Created" };
                 self.print_issued(&admin.call(&op::CreateKey { dry_run, body })?, verb)?;
             }
-            KeysCommand::List { client, contains, status, n, after } => {
+            KeysCommand::List { client, contains, status, unused, n, after } => {
                 let [client, contains, after] = [client, contains, after].map(Some);
                 let status = status.map(|status| status.name().to_owned());
-                let op = op::ListKeys { client, contains, status, after, limit: rows(n) };
+                let unused_seconds = unused.map_or(0, |length| length.as_secs() as usize);
+                let op = op::ListKeys {
+                    client,
+                    contains,
+                    status,
+                    unused_seconds,
+                    after,
+                    limit: rows(n),
+                };
                 let ids = |page: &Keys| page.keys.iter().map(|key| key.id.clone()).collect();
                 admin.list(Watch::default(), &op, "", ids, render::list)?;
             }
@@ -249,10 +287,13 @@ impl KeysArgs {
                 let ids = |key: &KeyRow| vec![key.id.clone()];
                 admin.print(&admin.call(&op::ShowKey { id })?, ids, render::detail)?;
             }
-            KeysCommand::Update { id, known, no_limits, dry_run } => {
+            KeysCommand::Update { id, known, no_limits, allow_anywhere, dry_run } => {
                 let mut body = known.into_change()?;
                 if no_limits {
                     body.limits = Some(BTreeMap::new());
+                }
+                if allow_anywhere {
+                    body.allow_from = Some(Vec::new());
                 }
                 self.print_change(&admin.call(&op::ChangeKey { id, dry_run, body })?)?;
             }

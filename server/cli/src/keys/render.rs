@@ -9,7 +9,18 @@ const EPHEMERAL_NOTE: &str =
 
 pub(super) fn list(page: &Keys, style: &Style) -> String {
     let mut table = Table::new(&[
-        "=ID", "CLIENT", "NAME", "TIER", "LIMITS", "+SCOPES", "+ROLES", "STATUS", "EXPIRES",
+        "=ID",
+        "CLIENT",
+        "NAME",
+        "TIER",
+        "LIMITS",
+        "+SCOPES",
+        "+ROLES",
+        "+LABELS",
+        "+ALLOW FROM",
+        "STATUS",
+        "LAST USED",
+        "EXPIRES",
         "+CREATED",
     ]);
     for key in &page.keys {
@@ -22,7 +33,10 @@ pub(super) fn list(page: &Keys, style: &Style) -> String {
             limits(key).into(),
             joined(&key.scopes).into(),
             joined(&key.roles).into(),
+            joined(&labels(key)).into(),
+            joined(&key.allow_from).into(),
             Cell::toned(status, tone),
+            last_use(key).to_owned().into(),
             key.expires_at.clone().unwrap_or_else(|| "never".to_owned()).into(),
             key.created_at.clone().into(),
         ]);
@@ -47,8 +61,14 @@ pub(super) fn detail(key: &KeyRow, style: &Style) -> String {
     line("limits", &limits(key));
     line("scopes", &joined(&key.scopes));
     line("roles", &joined(&key.roles));
+    line("labels", &joined(&labels(key)));
+    line(
+        "from",
+        &if key.allow_from.is_empty() { "anywhere".to_owned() } else { joined(&key.allow_from) },
+    );
     line("status", &status);
     line("created", &key.created_at);
+    line("used", last_use(key));
     line("expires", key.expires_at.as_deref().unwrap_or("never"));
     for secret in &key.secrets {
         let origin = if secret.is_imported { "imported" } else { "created" };
@@ -112,6 +132,9 @@ fn summary(key: &KeyRow) -> String {
     words.extend(key.limits.iter().map(|(limit, rate)| format!("limit {limit}={rate}")));
     words.extend((!key.scopes.is_empty()).then(|| format!("scopes {}", key.scopes.join(" "))));
     words.extend((!key.roles.is_empty()).then(|| format!("roles {}", key.roles.join(" "))));
+    words.extend(labels(key).iter().map(|label| format!("label {label}")));
+    words
+        .extend((!key.allow_from.is_empty()).then(|| format!("from {}", key.allow_from.join(" "))));
     words.push(status(key).0);
     words.extend(key.expires_at.as_ref().map(|at| format!("expires {at}")));
     sanitize(&words.join(", "))
@@ -128,6 +151,14 @@ fn status(key: &KeyRow) -> (String, Option<Tone>) {
 fn limits(key: &KeyRow) -> String {
     let limits = key.limits.iter().map(|(limit, rate)| format!("{limit}={rate}"));
     joined(&limits.collect::<Vec<_>>())
+}
+
+fn labels(key: &KeyRow) -> Vec<String> {
+    key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect()
+}
+
+fn last_use(key: &KeyRow) -> &str {
+    key.last_used_at.as_deref().unwrap_or(if key.is_never_used { "never" } else { "unknown" })
 }
 
 fn joined(texts: &[String]) -> String {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 
 use super::bounded::{DAY, HOUR, Millis, SECOND, millis};
@@ -274,6 +276,13 @@ section! {
         pub(crate) roles: Vec<String> = names(&["roles"]),
         /// Claims for the scopes. Default: `[scope, scp]`.
         pub(crate) scopes: Vec<String> = names(&["scope", "scp"]),
+        /// Claims for the numbers of limits by `client`, `user` or `key`, such as
+        /// `{plan: [rate_limit]}`. Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
+        ///
+        /// The claim is a whole number of hits in the limit's window, and replaces the tier's
+        /// quota. Without the claim, the tier's or the limit's quota applies. Any other value gives
+        /// 401 on the routes that enforce the limit.
+        pub(crate) limits: BTreeMap<String, Vec<String>>,
         /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers
         /// apart. Default: none. Range: at most {ID_PREFIX_BYTES_MAX} bytes.
         ///

@@ -17,6 +17,7 @@ use tollgate_telemetry::metrics;
 use tonic::{Code, Status};
 
 use super::block_file::BlockFile;
+use super::key_uses::keep_key_uses_saved;
 use crate::decide::Decider;
 use crate::events::{self, log};
 use crate::ledger::NodeClient;
@@ -37,7 +38,8 @@ const FIRST_POLLS_MAX: u32 = 3;
 /// Calls for blocks in one poll. Each brings at least one of their 256 partitions.
 const BLOCK_CALLS_MAX: usize = 256;
 
-/// Keeps an agent connected and its cached records current. In a node it does nothing.
+/// Keeps an agent connected and its cached records current. In a node it only saves the uses of
+/// API keys.
 pub struct RecordFollower {
     decider: Arc<Decider>,
     registry: Arc<Registry>,
@@ -118,8 +120,13 @@ impl RecordFollower {
         }
     }
 
-    /// Polls for as long as it is awaited.
-    pub async fn run(mut self) {
+    /// Polls, and passes the uses of API keys on, for as long as it is awaited.
+    pub async fn run(self) {
+        let (decider, registry) = (Arc::clone(&self.decider), Arc::clone(&self.registry));
+        tokio::join!(self.follow(), keep_key_uses_saved(&decider, &registry));
+    }
+
+    async fn follow(mut self) {
         let decider = Arc::clone(&self.decider);
         let Some(nodes) = decider.nodes() else { return std::future::pending().await };
         let saves = self.block_file.clone().keep_current();

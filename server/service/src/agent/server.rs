@@ -17,7 +17,7 @@ use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
     self, DecideRequest, DecideResponse, NodeTime, RECORDS_MAX, ReadBlocksRequest,
     ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse,
-    RenewResult,
+    RenewResult, ReportKeyUsesRequest, ReportKeyUsesResponse,
 };
 use tollgate_proto::v1::RENEWALS_MAX;
 use tollgate_registry::Registry;
@@ -229,6 +229,7 @@ crate::grpc_service! {
         fn renew(RenewRequest) -> RenewResponse;
         fn read_records(ReadRecordsRequest) -> ReadRecordsResponse;
         fn read_blocks(ReadBlocksRequest) -> ReadBlocksResponse;
+        fn report_key_uses(ReportKeyUsesRequest) -> ReportKeyUsesResponse;
     }
 }
 
@@ -338,5 +339,17 @@ impl AgentService {
         // A node that is loading its records would make the agent forget its blocks.
         self.registry.read_records(&ReadRecordsRequest::default()).ok_or_else(cut_off)?;
         Ok(Response::new(self.registry.blocks().changes(request.get_ref())))
+    }
+
+    async fn report_key_uses(
+        &self,
+        request: Request<ReportKeyUsesRequest>,
+    ) -> Result<Response<ReportKeyUsesResponse>, Status> {
+        self.authorize(&request)?;
+        let now = self.decisions.api().shared.decider.ledger().time_range().latest;
+        match self.registry.accept_key_uses(request.get_ref(), now) {
+            true => Ok(Response::new(ReportKeyUsesResponse {})),
+            false => Err(malformed()),
+        }
     }
 }

@@ -34,6 +34,7 @@ pub fn authorization(
     let authorizer = Authorizer::new(Arc::clone(&config.rules), providers, config.tolerated);
     let authorizer = authorizer.with_clients(Arc::clone(&sources.registry) as _);
     let authorizer = authorizer.with_renames(Arc::clone(&config.renames));
+    let authorizer = authorizer.with_client_labels(config.reads_labels);
     let mut events = config.webhooks.iter().flat_map(|webhook| &webhook.events);
     sources.registry.report_ended_rollouts(events.any(|it| *it == WebhookEvent::RolloutEnded));
     let (before, failed) = (config.before.clone(), config.failed.clone());

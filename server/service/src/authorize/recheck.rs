@@ -19,11 +19,12 @@ use tollgate_registry::{RecordCache, Registry};
 use super::{Authorization, AuthzService};
 
 /// The reasons for which an open request ends.
-pub const WITHDRAWALS: [ErrorCode; 10] = [
+pub const WITHDRAWALS: [ErrorCode; 11] = [
     reasons::BLOCKED,
     reasons::CLIENT_SUSPENDED,
     reasons::EXPIRED_KEY,
     reasons::INACTIVE_TOKEN,
+    reasons::KEY_NETWORK,
     reasons::PROXY_REFUSED,
     reasons::REVOKED_KEY,
     reasons::SUSPENDED_KEY,
@@ -126,15 +127,23 @@ impl Admitted<'_> {
         } else if self.closes_on_expiry && identity.has_expired_token(now) {
             Some(JwtError::Expired.error_code())
         } else {
-            identity.parts().find_map(|part| key_refusal(registry, part, now))
+            identity.parts().find_map(|part| key_refusal(registry, part, self.address, now))
         }
     }
 }
 
-fn key_refusal(registry: &Registry, identity: &Identity, now: Wall) -> Option<ErrorCode> {
+fn key_refusal(
+    registry: &Registry,
+    identity: &Identity,
+    address: Option<IpAddr>,
+    now: Wall,
+) -> Option<ErrorCode> {
     let Proof::Key(tag) = identity.proof else { return None };
     let reason = match registry.find(identity.key.as_deref()?) {
-        Some(key) => key.refusal(tag, now)?,
+        Some(key) => {
+            let outside = (!key.allows_source(address)).then_some(reasons::KEY_NETWORK);
+            key.refusal(tag, now).or(outside)?
+        }
         None => reasons::UNKNOWN_KEY,
     };
     let is_current = !registry.lacks_records()

@@ -22,7 +22,7 @@ use tollgate_proto::agent::agents_client::AgentsClient;
 use tollgate_proto::agent::{
     DecideRequest, DecideResponse, DescriptorRenewal, KnownRecord, ReadBlocksRequest,
     ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse,
-    RenewResult,
+    RenewResult, ReportKeyUsesRequest, ReportKeyUsesResponse,
 };
 use tollgate_proto::edge::{RedeemRequest, RedeemResponse};
 use tonic::Code;
@@ -34,6 +34,7 @@ use super::leader_hints::LeaderHints;
 const RENEW: &str = "/tollgate.agent.v1.Agents/Renew";
 const READ_RECORDS: &str = "/tollgate.agent.v1.Agents/ReadRecords";
 const READ_BLOCKS: &str = "/tollgate.agent.v1.Agents/ReadBlocks";
+const REPORT_KEY_USES: &str = "/tollgate.agent.v1.Agents/ReportKeyUses";
 
 /// On a fast network, a node that answers a poll no sooner is left for the next one.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -298,6 +299,15 @@ impl NodeClient {
             Err(error) if error.status().code() == Code::Unimplemented => Ok(Default::default()),
             result => result,
         }
+    }
+
+    /// Tells the current node which API keys were used.
+    pub(crate) async fn report_key_uses(
+        &self,
+        message: &ReportKeyUsesRequest,
+    ) -> Result<ReportKeyUsesResponse, NodeError> {
+        let node = self.node().ok_or_else(|| tonic::Status::unavailable("there is no node"))?;
+        node.call(REPORT_KEY_USES, &self.sender.credentials, message, poll_timeout(&node)).await
     }
 
     fn records_request(&self, records: &[KnownRecord]) -> ReadRecordsRequest {

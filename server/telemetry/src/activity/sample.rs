@@ -148,6 +148,7 @@ impl Subject {
             roles: list(&identity.roles),
             scopes: list(&identity.scopes),
             overrides: identity.overrides.clone(),
+            labels: identity.labels.clone(),
             is_anonymous: identity.is_anonymous,
             ..Identity::default()
         });

@@ -55,6 +55,12 @@ impl Expressions {
         }
     }
 
+    /// Whether any of them reads `identity.labels`.
+    pub(super) fn reads_labels(&self) -> bool {
+        self.policies.borrow().values().flatten().any(|policy| policy.reads_labels())
+            || self.others.borrow().values().flatten().any(|other| other.reads_labels())
+    }
+
     /// Protects the request headers that the expressions read.
     pub(super) fn protect_headers(&self, protected: &mut ProtectedHeaders) {
         let (policies, others) = (self.policies.borrow(), self.others.borrow());

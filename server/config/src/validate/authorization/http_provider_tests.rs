@@ -58,3 +58,16 @@ fn own_user_claim_leaves_no_default_client() {
         assert_eq!(calls.settings.claims.mapping.client.len(), count, "{claims}");
     }
 }
+
+#[test]
+fn claimed_limits_must_be_per_caller() {
+    for (limit, is_valid) in [("own", true), ("shared", false), ("unknown", false)] {
+        let text = format!(
+            "limits: {{own: {{by: [user], rate: 1/s}}, shared: {{by: [ip], rate: 1/s}}}}
+providers: {{p: {{http: {{url: 'http://a/', claims: {{limits: {{{limit}: [quota]}}}}}}}}}}"
+        );
+        let path = format!("providers.p.http.claims.limits.{limit}");
+        assert_eq!(reported(&text).contains(&path), !is_valid, "{limit}");
+        assert_eq!(parse_in(&text, Path::new("")).is_ok(), is_valid, "{limit}");
+    }
+}

@@ -136,9 +136,21 @@ pub(super) fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimM
         tier: claim_paths(&section.key("tier"), &raw.tier),
         roles: claim_paths(&section.key("roles"), &raw.roles),
         scopes: claim_paths(&section.key("scopes"), &raw.scopes),
+        limits: limit_claims(&section.key("limits"), &raw.limits),
         user_prefix: prefix(&section.key("user_prefix"), &raw.user_prefix),
         client_prefix: prefix(&section.key("client_prefix"), &raw.client_prefix),
     }
+}
+
+fn limit_claims(
+    section: &Field<'_>,
+    raw: &BTreeMap<String, Vec<String>>,
+) -> BTreeMap<Box<str>, Vec<Box<str>>> {
+    section.check_len(raw.len(), PROVIDER_LIST_MAX);
+    let entry = |(limit, paths): (&String, &Vec<String>)| {
+        (limit.as_str().into(), claim_paths(&section.key(limit), paths))
+    };
+    raw.iter().map(entry).collect()
 }
 
 fn prefix(field: &Field<'_>, text: &str) -> Box<str> {

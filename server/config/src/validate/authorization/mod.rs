@@ -3,6 +3,7 @@
 mod api_keys;
 mod certificate;
 mod challenges;
+mod claimed_limits;
 mod expressions;
 mod former_names;
 mod http_provider;
@@ -91,6 +92,7 @@ pub(super) fn validate(
     let expressions = Expressions::new(Arc::clone(&renames));
     let named = NamedLimits::new(root, raw, limits, &renames, &expressions, &providers);
     limit_warnings::warn_of_unused(root, raw);
+    claimed_limits::validate(root, raw, &named);
     let mut routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
     let published = resources::publish(root, raw, &providers, &mut routes);
     let section = root.key("authorization");
@@ -111,6 +113,7 @@ pub(super) fn validate(
         providers,
         routes,
         tolerated,
+        reads_labels: expressions.reads_labels(),
         before,
         failed,
         named,

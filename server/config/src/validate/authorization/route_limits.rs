@@ -212,7 +212,7 @@ impl<'a> NamedLimits<'a> {
     }
 
     /// The limit of this name. Reports an unknown name, but not a limit that is itself invalid.
-    fn find(&self, field: &Field<'_>, name: &str) -> Option<(&RouteLimit, &RawLimit)> {
+    pub(super) fn find(&self, field: &Field<'_>, name: &str) -> Option<(&RouteLimit, &RawLimit)> {
         let found = self.by_name.get(name).zip(self.raw.limits.get(name));
         if found.is_none() && !field.document().has("limits", name) {
             let remedy = "define `limits: {NAME: {by: [ip], rate: 10/s}}` at the top level and \
