@@ -113,4 +113,29 @@ async function tabTo(page, control) {
   assert.fail(`Tab does not reach ${control}`);
 }
 
-module.exports = { assertAccessible, assertTabReachesAll, audit, open, tabTo };
+/** On a phone the navigation is folded, and the keyboard opens, uses and closes it. */
+async function assertMenuFolds(page, folder) {
+  const menu = page.getByRole("button", { name: "Menu" });
+  const links = page.getByRole("navigation").getByRole("link");
+  assert.equal(await menu.count(), 0);
+  const count = await links.count();
+  await page.setViewportSize(PHONE);
+  assert.equal(await links.count(), 0);
+  assert.ok((await page.locator("header").boundingBox()).height < PHONE.height / 10);
+  await menu.press("Enter");
+  assert.equal(await links.count(), count);
+  await assertAccessible(page, "menu");
+  await assertNoSidewaysScroll(page, "menu");
+  if (folder) await page.screenshot({ path: path.join(folder, "menu-phone.png") });
+  await page.keyboard.press("Tab");
+  await page.keyboard.press("Escape");
+  assert.equal(await links.count(), 0);
+  await page.keyboard.press("Enter");
+  await tabTo(page, page.getByRole("group", { name: "Customers" }).getByText("Keys"));
+  await page.keyboard.press("Enter");
+  await page.getByRole("heading", { level: 1, name: "Keys" }).waitFor();
+  assert.equal(await links.count(), 0);
+  await page.setViewportSize(DESKTOP);
+}
+
+module.exports = { assertAccessible, assertMenuFolds, assertTabReachesAll, audit, open, tabTo };

@@ -2,7 +2,7 @@
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs/promises");
-const { assertTabReachesAll, audit, open, tabTo } = require("./checks.cjs");
+const { assertMenuFolds, assertTabReachesAll, audit, open, tabTo } = require("./checks.cjs");
 const { banner, button, go, origin, scenario, shown, state, visit } = require("./visit.cjs");
 
 /** @import { Browser, Page } from "playwright-core" */
@@ -75,6 +75,7 @@ async function findLimitedCustomer(page) {
   await row(page, "Recent denials", "yearly").waitFor();
   await page.getByRole("img", { name: /Hits per day.* peak \d/ }).waitFor();
   await button(page, /^Rotate key/).waitFor();
+  await row(page, "API keys", /env=ci.*Only from: 127\.0\.0\.0\/8/).waitFor();
   await checkPage(page, "client");
 }
 
@@ -236,6 +237,9 @@ async function pagesNameWindowsAndRoutes(page, key) {
   await page.getByLabel("URL").fill("http://shop/chat");
   await page.getByLabel("Headers").fill(`x-api-key: ${key}`);
   await button(page, "Explain request").click();
+  await shown(page, "API key not allowed from this address");
+  await page.getByLabel("Client IP").fill("127.0.0.1");
+  await button(page, "Explain request").click();
   await row(page, "Limits", /500 credits.*Never/).waitFor();
 }
 
@@ -289,5 +293,10 @@ visit(async (page, browser) => {
   await addAndDeleteClient(page);
   await pagesNameWindowsAndRoutes(page, key);
   await chartCoversAnHour(page);
+  await assertMenuFolds(page, scenario.screenshots);
+  await row(page, "API keys", "acme")
+    .getByText(/This minute|min ago/)
+    .waitFor();
+  await checkPage(page, "used-keys");
   await viewerIsOfferedNoChange(browser);
 }, NO_RECORD);

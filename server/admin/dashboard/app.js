@@ -22,20 +22,14 @@ import rollouts from "./pages/rollouts.js";
 import signInForm from "./pages/sign-in.js";
 import upstreams from "./pages/upstreams.js";
 
-const PAGES = {
-  overview,
-  clients,
-  keys,
-  limits,
-  counters,
-  live,
-  explain,
-  cluster,
-  upstreams,
-  rollouts,
-  blocks,
-  configuration,
+/** The pages by their names in URLs, in the groups of the navigation. */
+const GROUPS = {
+  Traffic: { overview, live, explain },
+  Customers: { clients, keys, blocks },
+  Quotas: { limits, counters },
+  System: { cluster, upstreams, rollouts, configuration },
 };
+const PAGES = Object.assign({}, ...Object.values(GROUPS));
 const ROLES = ["viewer", "operator", "admin"];
 
 let session = { who: null, role: null };
@@ -64,6 +58,8 @@ function show(problem, keepsNotice = false) {
   shown = null;
   if (!keepsNotice) notify(problem, "bad");
   byId("pause").hidden = !session.role;
+  byId("menu").hidden = !session.role;
+  setMenuOpen(false);
   // A client certificate has no session to end.
   byId("sign-out").hidden = !session.role || session.who.startsWith("certificate:");
   patch(
@@ -75,9 +71,7 @@ function show(problem, keepsNotice = false) {
   if (/^#\/edge\b/.test(location.hash)) history.replaceState(null, "", "#/upstreams");
   const [, named, search] = /^#\/(\w+)\??(.*)/.exec(location.hash) ?? [];
   const name = Object.hasOwn(PAGES, named) ? named : "overview";
-  const tab = (other) =>
-    el("a", { href: `#/${other}`, "aria-current": other === name && "page" }, capitalize(other));
-  patch(byId("pages"), Object.keys(PAGES).map(tab));
+  patch(byId("pages"), navigation(name));
   const current = { name, view: el("div", { class: "stack" }) };
   current.page = PAGES[name](context(current, search));
   shown = current;
@@ -86,6 +80,27 @@ function show(problem, keepsNotice = false) {
   // On the first visit the focus stays at the top, as on any page.
   if (previous) (byId(focusedField) ?? byId("title")).focus();
   setPaused(false);
+}
+
+/** The groups of links, with the page `current` marked. */
+function navigation(current) {
+  const tab = (name) =>
+    el("a", { href: `#/${name}`, "aria-current": name === current && "page" }, capitalize(name));
+  return Object.entries(GROUPS).map(([title, pages]) =>
+    el(
+      "div",
+      { role: "group", "aria-label": title },
+      el("small", { "aria-hidden": "true" }, title),
+      el("div", {}, Object.keys(pages).map(tab)),
+    ),
+  );
+}
+
+const isMenuOpen = () => byId("menu").getAttribute("aria-expanded") === "true";
+
+/** Only a narrow window folds the navigation behind this button. */
+function setMenuOpen(isOpen) {
+  byId("menu").setAttribute("aria-expanded", String(isOpen));
 }
 
 function showSignIn() {
@@ -173,6 +188,12 @@ byId("theme").onclick = () => {
   document.documentElement.dataset.theme = isDark() ? "light" : "dark";
   stored.set("tollgate.theme", document.documentElement.dataset.theme);
   nameOtherTheme();
+};
+byId("menu").onclick = () => setMenuOpen(!isMenuOpen());
+document.querySelector("header").onkeydown = ({ key }) => {
+  if (key !== "Escape" || !isMenuOpen()) return;
+  setMenuOpen(false);
+  byId("menu").focus();
 };
 byId("pause").onclick = () => setPaused(!isPaused);
 byId("sign-out").onclick = async () => {

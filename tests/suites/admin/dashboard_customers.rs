@@ -32,7 +32,10 @@ async fn operator_upgrades_limited_customer() -> anyhow::Result<()> {
     let node = node.sections(SECTIONS).sections(&upstreams).start().await?;
     node.run_json(&["clients", "create", "acme", "--tier", "free", "--label", "account=cus_1042"])?;
     node.run_json(&["clients", "create", "acme-labs"])?;
-    let create_key = |client: &str| node.run_json(&["keys", "create", "--client", client]);
+    let create_key = |client: &str| {
+        let more = ["--label", "env=ci", "--allow-from", "127.0.0.0/8"];
+        node.run_json(&[&["keys", "create", "--client", client][..], &more].concat())
+    };
     let scenario = json!({
         "link": node.run_json(&["dashboard", "--role", "operator"])?["url"],
         "viewerLink": node.run_json(&["dashboard"])?["url"],
