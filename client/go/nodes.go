@@ -153,6 +153,9 @@ func (n *nodes) exchange(ctx context.Context, method, url string, body []byte) (
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("User-Agent", "tollgate-go/"+Version)
+	if deadline, ok := ctx.Deadline(); ok {
+		request.Header.Set("Tollgate-Timeout-Ms", fmt.Sprint(time.Until(deadline).Milliseconds()))
+	}
 	if token := n.token.Reveal(); token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}

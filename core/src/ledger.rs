@@ -358,6 +358,8 @@ fn reset(state: &mut impl LedgerState, key: Key) -> Option<(Bucket, Box<str>)> {
 #[cfg(test)]
 mod admission_tests;
 #[cfg(test)]
+mod ban_tests;
+#[cfg(test)]
 mod billing_tests;
 #[cfg(test)]
 mod debt_tests;

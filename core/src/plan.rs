@@ -162,12 +162,12 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Lets limits that have a `wait` queue the request, for at most `max`.
+    /// Lets token buckets that have a `wait` queue the request, for at most `max`.
     #[cold]
     pub fn allow_waiting(&mut self, max: Duration) {
         for Operation { quota, limit, .. } in &mut self.operations {
-            if let Some(limit) =
-                limit.filter(|_| !matches!(quota.excess, Excess::Allow | Excess::Record))
+            if let Some(limit) = limit.filter(|_| !quota.is_concurrent())
+                && !matches!(quota.excess, Excess::Allow | Excess::Record)
             {
                 quota.excess = Excess::queue(limit.wait.min(max));
             }

@@ -10,6 +10,7 @@ use http_body::Body as _;
 use tollgate_runtime::boxed::out_of_line;
 
 use crate::body_reader::{BodyReader, BodyReading, RequestBody};
+use crate::client_body::ClientBody;
 use crate::decide::{AdmissionState, Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
@@ -21,6 +22,17 @@ use crate::upstream::Upload;
 
 /// The longest body that is read ahead.
 const BODY_BYTES_MAX: u64 = 1 << 20;
+
+/// A decision that takes longer is probably waiting for a slot. Most denials come sooner, so their
+/// bodies stay unread.
+const READ_AHEAD_DELAY: Duration = Duration::from_millis(20);
+
+/// The places of a waiting request's body.
+struct WaitingBody<'a> {
+    unread: &'a mut Option<ClientBody>,
+    upload: &'a mut Option<Upload>,
+    edited: &'a mut Option<Upload>,
+}
 
 impl<D: Decide> Edge<D> {
     /// Gets the decision, and waits until an allowed request is due. If the client leaves, this
@@ -41,14 +53,18 @@ impl<D: Decide> Edge<D> {
         let state = AdmissionState {
             body,
             may_wait: permit.is_some(),
+            slot_wait: admission.slot_wait,
             is_logged: admission.is_logged,
             holds: admission.holds,
             refunds: admission.refunds,
             ..AdmissionState::default()
         };
-        let trace = exchange.record.trace.as_deref();
-        let mut verdict =
-            self.decide(ctx, &parts.headers, exchange.snapshot, trace, Some(&state)).await;
+        let mut verdict = if admission.slot_wait.is_zero() {
+            let trace = exchange.record.trace.as_deref();
+            self.decide(ctx, &parts.headers, exchange.snapshot, trace, Some(&state)).await
+        } else {
+            out_of_line(|| self.decide_in_turn(&state, ctx, parts, exchange)).await?
+        };
         // Before the wait, so that a queued request can be ended too.
         exchange.start_watch(&mut verdict, ctx);
         let delay = state.delay.get();
@@ -74,6 +90,28 @@ impl<D: Decide> Edge<D> {
         Ok(verdict)
     }
 
+    /// Gets a decision that may wait for slots, and notices meanwhile if the client leaves.
+    async fn decide_in_turn(
+        &self,
+        state: &AdmissionState,
+        ctx: &RoutedRequest<'_>,
+        parts: &mut RequestParts,
+        exchange: &mut Exchange<'_, D::Snapshot>,
+    ) -> Result<EdgeVerdict, EdgeError> {
+        let Exchange { conn, snapshot, record, upload, unread, .. } = exchange;
+        let body = WaitingBody { unread, upload, edited: &mut parts.edited };
+        let failure = async {
+            tokio::time::sleep(READ_AHEAD_DELAY).await;
+            self.read_ahead(ctx, body, conn.body_timeout).await
+        };
+        let trace = record.trace.as_deref();
+        tokio::select! {
+            biased;
+            verdict = self.decide(ctx, &parts.headers, snapshot, trace, Some(state)) => Ok(verdict),
+            error = failure => Err(error),
+        }
+    }
+
     async fn wait(
         &self,
         delay: Duration,
@@ -81,13 +119,14 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
-        let conn = exchange.conn;
+        let Exchange { conn, upload, unread, .. } = exchange;
+        let body = WaitingBody { unread, upload, edited: &mut parts.edited };
         tokio::select! {
             biased;
             is_due = conn.draining.delay(delay, conn.drain_timeout) => {
                 is_due.then_some(()).ok_or_else(EdgeError::shutting_down)
             }
-            error = self.read_ahead(ctx, parts, exchange) => Err(error),
+            error = self.read_ahead(ctx, body, conn.body_timeout) => Err(error),
         }
     }
 
@@ -96,17 +135,17 @@ impl<D: Decide> Edge<D> {
     async fn read_ahead(
         &self,
         ctx: &RoutedRequest<'_>,
-        parts: &mut RequestParts,
-        exchange: &mut Exchange<'_, D::Snapshot>,
+        body: WaitingBody<'_>,
+        body_timeout: Option<Duration>,
     ) -> EdgeError {
-        let length = exchange.unread.as_ref().and_then(|body| body.size_hint().exact());
+        let length = body.unread.as_ref().and_then(|body| body.size_hint().exact());
         let length = length.filter(|length| (1..=BODY_BYTES_MAX).contains(length));
         let permit = length.and_then(|length| self.admission.buffers.reserve(length as usize).ok());
         let is_used = ctx.route.action.body_bytes_max().is_some();
-        if let Some(body) = exchange.unread.take_if(|_| permit.is_some() && is_used) {
-            let upload = Upload::new(body, BODY_BYTES_MAX, &self.clock, exchange.conn.body_timeout);
-            *exchange.upload = Some(upload.clone());
-            if let Err(failed) = parts.edited.insert(upload).read_ahead().await {
+        if let Some(unread) = body.unread.take_if(|_| permit.is_some() && is_used) {
+            let upload = Upload::new(unread, BODY_BYTES_MAX, &self.clock, body_timeout);
+            *body.upload = Some(upload.clone());
+            if let Err(failed) = body.edited.insert(upload).read_ahead().await {
                 return failed.into();
             }
         }

@@ -92,6 +92,8 @@ pub struct AdmissionState {
     pub body: BodyReading,
     /// Whether the edge can hold the request back.
     pub may_wait: bool,
+    /// The longest time for which the decision can wait for slots.
+    pub slot_wait: Duration,
     /// Whether the edge logs [`Self::applied`].
     pub is_logged: bool,
     /// Whether the edge will report the request's end.

@@ -116,6 +116,8 @@ impl DecideResponse {
             at: Some(at.into()),
             hold: None,
             receipt: None,
+            lacks_slots: false,
+            is_replay: false,
         }
     }
 

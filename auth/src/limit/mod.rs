@@ -204,6 +204,18 @@ impl RouteLimit {
             && self.by.iter().all(|(_, by)| is_plain(by) && *by != LimitAttribute::Key)
     }
 
+    /// Whether it queues a request by booking a token bucket's future hits.
+    #[inline]
+    pub fn books_hits(&self) -> bool {
+        !self.wait.is_zero() && !self.waits_for_slots()
+    }
+
+    /// Whether it queues a request until slots are free.
+    #[inline]
+    pub fn waits_for_slots(&self) -> bool {
+        !self.wait.is_zero() && self.quota.is_some_and(|quota| quota.is_concurrent())
+    }
+
     /// Whether its hits are paid for.
     pub fn is_billed(&self) -> bool {
         self.quota.is_some_and(|quota| quota.is_billed())

@@ -111,6 +111,7 @@ export class Transport {
       return new RejectedError("too_large", "the call has over 1 MiB; shorten its values", 413);
     const controller = new AbortController();
     const headers: Record<string, string> = { "content-type": "application/json" };
+    headers["tollgate-timeout-ms"] = String(Math.floor(timeoutMs));
     if (this.#token) headers.authorization = `Bearer ${this.#token}`;
     const init = { method: call.method ?? "POST", headers, body, signal: controller.signal };
     let error;

@@ -152,7 +152,7 @@ impl Bucket {
     }
 
     fn wrap(plain: PlainBucket, quota: &Quota, now: Now) -> Self {
-        match quota.penalty_max {
+        match quota.penalty {
             Some(_) => Self::Penalised(Box::new(PenaltyBucket::new(plain, quota, now))),
             None => Self::Plain(plain),
         }
@@ -161,9 +161,9 @@ impl Bucket {
     /// Applies `charge` under `quota`, whose algorithm and window are those of the bucket's key.
     /// A limit that gained or lost its penalty since keeps what was counted.
     pub fn charge(&mut self, quota: &Quota, charge: Charge, now: Now) -> Outcome {
-        let outcome = match (&mut *self, quota.penalty_max) {
+        let outcome = match (&mut *self, quota.penalty) {
             (Self::Plain(plain), None) => plain.charge(quota, charge, now),
-            (Self::Penalised(penalised), Some(max)) => penalised.charge(quota, max, charge, now),
+            (Self::Penalised(penalised), Some(it)) => penalised.charge(quota, it, charge, now),
             (Self::Plain(plain), Some(_)) => {
                 *self = Self::Penalised(Box::new(PenaltyBucket::new(plain.clone(), quota, now)));
                 return self.charge(quota, charge, now);
@@ -260,6 +260,12 @@ impl Bucket {
             Self::Plain(_) | Self::Account(_) => false,
             Self::Penalised(penalised) => penalised.is_early(now),
         }
+    }
+
+    /// The rest of the bucket's ban, if it has one under this quota.
+    pub fn ban_left(&self, quota: &Quota, now: Now) -> Option<Duration> {
+        let Self::Penalised(penalised) = self else { return None };
+        (quota.bans() && penalised.is_early(now)).then(|| penalised.wait_left(now))
     }
 
     /// Whether charging with this quota rescales a token bucket's deficit.

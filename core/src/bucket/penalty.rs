@@ -1,15 +1,18 @@
-//! Penalties: exponential back-off for clients that retry too early.
+//! Penalties: exponential back-off for clients that retry too early, and bans.
 //!
 //! A refusal carries a retry-after time. An earlier hit is refused without charging the algorithm,
 //! and the wait doubles, up to the limit's cap. Each idle window undoes one doubling. A client that
 //! respects retry-after is never penalised: the algorithm alone decides its hits and its wait.
 //! Raising the limit ends the wait.
+//!
+//! A ban starts with the first refusal, and lasts for its minimum or the algorithm's wait, whichever
+//! is longer. A larger limit does not end it, because quotas of several tiers share a bucket.
 
 use std::time::Duration;
 
 use super::{InvalidBucketError, Outcome, PenaltySnapshot, PlainBucket};
 use crate::descriptor::Charge;
-use crate::limit::{Quota, SMALL_MAX, Window};
+use crate::limit::{Ban, Penalty, Quota, SMALL_MAX, Window};
 use crate::time::{LogTime, Now, saturating_nanos};
 
 /// Maximum doublings; by then every wait has long reached its cap.
@@ -20,7 +23,7 @@ const STEPS_MAX: u32 = 32;
 pub struct PenaltyBucket {
     /// Decides hits that are not early.
     pub inner: PlainBucket,
-    /// The algorithm's wait at the latest refusal, in nanoseconds.
+    /// The algorithm's wait at the latest refusal, or the ban's length, in nanoseconds.
     base: u64,
     /// How often that was doubled.
     steps: u32,
@@ -51,24 +54,61 @@ impl PenaltyBucket {
         }
     }
 
-    /// Applies `charge`; no wait grows beyond `wait_max`, unless the algorithm itself requires
-    /// more.
-    pub fn charge(
-        &mut self,
-        quota: &Quota,
-        wait_max: Duration,
-        charge: Charge,
-        now: Now,
-    ) -> Outcome {
+    /// Applies `charge`; no wait grows beyond the penalty's maximum, unless the algorithm itself
+    /// requires more.
+    pub fn charge(&mut self, quota: &Quota, penalty: Penalty, charge: Charge, now: Now) -> Outcome {
+        match penalty {
+            Penalty::BackOff { max_nanos } => {
+                self.back_off(quota, Duration::from_nanos(max_nanos), charge, now)
+            }
+            Penalty::Ban(ban) if self.is_early(now) => self.charge_banned(quota, ban, charge, now),
+            Penalty::Ban(ban) => self.charge_or_ban(quota, ban, charge, now),
+        }
+    }
+
+    fn charge_or_ban(&mut self, quota: &Quota, ban: Ban, charge: Charge, now: Now) -> Outcome {
+        let outcome = self.inner.charge(quota, charge, now);
+        // A quota of zero closes the limit to a tier. Its clients have exceeded nothing.
+        if !outcome.over || !matches!(charge, Charge::Hits(1..)) || quota.limit == 0 {
+            return outcome;
+        }
+        self.extend_ban(ban.min().max(outcome.retry_after.unwrap_or_default()), now);
+        Outcome { remaining: 0, retry_after: Some(self.wait_left(now)), ..outcome }
+    }
+
+    fn charge_banned(&mut self, quota: &Quota, ban: Ban, charge: Charge, now: Now) -> Outcome {
+        let due = match charge {
+            // With nothing remaining, eviction still spares the bucket.
+            Charge::Refund(_) => {
+                return Outcome { remaining: 0, ..self.inner.charge(quota, charge, now) };
+            }
+            Charge::Hits(0) => None,
+            Charge::Hits(_) => {
+                if let Some(max) = ban.max() {
+                    self.extend_ban(
+                        Duration::from_nanos(self.base).saturating_mul(2).min(max),
+                        now,
+                    );
+                }
+                self.inner.clone().charge(quota, charge, now).retry_after
+            }
+        };
+        self.refuse(quota, now, self.wait_left(now).max(due.unwrap_or_default()))
+    }
+
+    /// Bans the bucket for `length` from now, unless it is banned for longer.
+    fn extend_ban(&mut self, length: Duration, now: Now) {
+        self.base = saturating_nanos(length);
+        self.not_before = self.not_before.max(now.log.plus(length));
+    }
+
+    fn back_off(&mut self, quota: &Quota, wait_max: Duration, charge: Charge, now: Now) -> Outcome {
         if quota.limit > self.last_limit {
             self.not_before = self.not_before.min(now.log);
         }
         let early = self.is_early(now);
         match charge {
-            Charge::Hits(0) if early => {
-                let wait = self.not_before.since(now.log);
-                self.refuse(quota, now, wait)
-            }
+            Charge::Hits(0) if early => self.refuse(quota, now, self.wait_left(now)),
             Charge::Hits(0) | Charge::Refund(_) => self.inner.charge(quota, charge, now),
             Charge::Hits(_) if early => {
                 self.decay(now);
@@ -100,7 +140,7 @@ impl PenaltyBucket {
 
     /// See [`Bucket::record_request`](super::Bucket::record_request).
     pub(super) fn record_request(&mut self, quota: &Quota) {
-        if quota.penalty_max.is_some() {
+        if quota.penalty.is_some() {
             // Earlier versions read the largest small limit as not tracked.
             self.last_limit = if quota.limit == SMALL_MAX { u64::MAX } else { quota.limit };
         }
@@ -109,6 +149,11 @@ impl PenaltyBucket {
     /// Whether a hit now would precede the retry-after time.
     pub(super) fn is_early(&self, now: Now) -> bool {
         now.log < self.not_before
+    }
+
+    /// The time until hits are no longer early.
+    pub(super) fn wait_left(&self, now: Now) -> Duration {
+        self.not_before.since(now.log)
     }
 
     pub(super) fn snapshot(&self) -> PenaltySnapshot {

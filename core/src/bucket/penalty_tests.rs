@@ -10,7 +10,7 @@ const MAX: Duration = Duration::from_secs(300);
 fn quota() -> Quota {
     Quota {
         algorithm: Algorithm::SlidingWindow,
-        penalty_max: Some(MAX),
+        penalty: Some(Penalty::back_off(MAX)),
         ..Quota::per_unit(1, Unit::Minute)
     }
 }
@@ -26,7 +26,7 @@ fn bucket() -> PenaltyBucket {
 
 /// Charges one hit; the seconds to wait if it is refused.
 fn wait(bucket: &mut PenaltyBucket, at: u64) -> Option<u64> {
-    let outcome = bucket.charge(&quota(), MAX, Charge::Hits(1), second(at));
+    let outcome = bucket.charge(&quota(), Penalty::back_off(MAX), Charge::Hits(1), second(at));
     assert_eq!(outcome.over, outcome.retry_after.is_some());
     outcome.retry_after.map(|wait| wait.as_secs())
 }
@@ -45,7 +45,7 @@ fn early_retries_double_wait_until_cap() {
 #[test]
 fn zero_wait_preserves_remaining_hits() {
     let mut bucket = bucket();
-    let outcome = bucket.charge(&quota(), MAX, Charge::Hits(2), second(0));
+    let outcome = bucket.charge(&quota(), Penalty::back_off(MAX), Charge::Hits(2), second(0));
     assert_eq!((outcome.over, outcome.remaining), (true, 1));
     assert_eq!(wait(&mut bucket, 0), None);
 }
@@ -93,7 +93,7 @@ fn peeks_are_not_penalised() {
     wait(&mut bucket, 0);
     assert_eq!(wait(&mut bucket, 0), Some(60));
     for _ in 0..10 {
-        let peek = bucket.charge(&quota(), MAX, Charge::Hits(0), second(20));
+        let peek = bucket.charge(&quota(), Penalty::back_off(MAX), Charge::Hits(0), second(20));
         assert_eq!((peek.over, peek.retry_after), (true, Some(Duration::from_secs(40))));
     }
     assert_eq!(wait(&mut bucket, 60), None);
@@ -105,7 +105,7 @@ fn short_cap_bounds_the_extra_wait() {
     wait(&mut bucket, 0);
     let hit = |bucket: &mut PenaltyBucket, at| {
         let max = Duration::from_secs(5);
-        bucket.charge(&quota(), max, Charge::Hits(1), second(at)).retry_after
+        bucket.charge(&quota(), Penalty::back_off(max), Charge::Hits(1), second(at)).retry_after
     };
     assert_eq!(hit(&mut bucket, 0), Some(Duration::from_secs(60)));
     assert_eq!(hit(&mut bucket, 1), Some(Duration::from_secs(59)));
@@ -116,7 +116,7 @@ fn short_cap_bounds_the_extra_wait() {
 #[test]
 fn override_preserves_penalty_state() {
     let mut shared = Bucket::new(&quota(), second(0));
-    let custom = Quota { penalty_max: None, ..quota() };
+    let custom = Quota { penalty: None, ..quota() };
     for _ in 0..4 {
         shared.charge(&quota(), Charge::Hits(1), second(0));
     }

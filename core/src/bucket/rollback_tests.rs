@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::limit::{Unit, Window};
+use crate::limit::{Penalty, Unit, Window};
 use crate::time::{LogTime, Wall};
 
 /// A window's length.
@@ -19,7 +19,7 @@ fn quota(limit: u64, algorithm: Algorithm) -> Quota {
 }
 
 fn remaining(bucket: &Bucket, quota: &Quota, now: Now) -> u64 {
-    let no_penalty = Quota { penalty_max: None, ..*quota };
+    let no_penalty = Quota { penalty: None, ..*quota };
     bucket.clone().charge(&no_penalty, Charge::Hits(0), now).remaining
 }
 
@@ -27,8 +27,8 @@ fn remaining(bucket: &Bucket, quota: &Quota, now: Now) -> u64 {
 fn immediate_rollback_restores_all_hits() {
     let burst = Algorithm::TokenBucket { burst: 10 };
     for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow, burst] {
-        for penalty_max in [None, Some(Duration::from_secs(1))] {
-            let quota = Quota { penalty_max, ..quota(10, algorithm) };
+        for penalty in [None, Some(Penalty::back_off(Duration::from_secs(1)))] {
+            let quota = Quota { penalty, ..quota(10, algorithm) };
             let mut bucket = Bucket::new(&quota, at(LENGTH));
             bucket.charge(&quota, Charge::Hits(3), at(LENGTH));
             bucket.charge(&quota, Charge::Hits(6), at(LENGTH));
@@ -129,8 +129,8 @@ fn quotas() -> impl Strategy<Value = Quota> {
     let limit = prop_oneof![1..30_u64, 130..200_u64];
     (limit, algorithm, any::<bool>(), any::<bool>()).prop_map(
         |(limit, algorithm, counts, grows)| {
-            let penalty_max = grows.then_some(Duration::from_nanos(LENGTH));
-            Quota { counts_refused: counts, penalty_max, ..quota(limit, algorithm) }
+            let penalty = grows.then_some(Penalty::back_off(Duration::from_nanos(LENGTH)));
+            Quota { counts_refused: counts, penalty, ..quota(limit, algorithm) }
         },
     )
 }
@@ -146,7 +146,7 @@ proptest! {
         steps in steps(),
         later in proptest::collection::vec(0..2 * LENGTH, 4),
     ) {
-        let no_penalty = Quota { penalty_max: None, ..quota };
+        let no_penalty = Quota { penalty: None, ..quota };
         let (mut real, mut model) =
             (Bucket::new(&quota, at(LENGTH)), Bucket::new(&no_penalty, at(LENGTH)));
         let mut due: Vec<(usize, u64, Now)> = Vec::new();
@@ -204,7 +204,10 @@ fn invalid_bucket_snapshot_is_refused() {
     assert_eq!(refused(window(vec![(1, 1), (2, 0)])), InvalidBucketError::Order);
     let many = (0..=RUNS_MAX as u64).map(|at| (at, 1)).collect();
     assert_eq!(refused(window(many)), InvalidBucketError::Runs(RUNS_MAX + 1));
-    let quota = Quota { penalty_max: Some(Duration::ZERO), ..quota(1, Algorithm::FixedWindow) };
+    let quota = Quota {
+        penalty: Some(Penalty::back_off(Duration::ZERO)),
+        ..quota(1, Algorithm::FixedWindow)
+    };
     let mut snapshot = Bucket::new(&quota, at(0)).snapshot();
     if let Some(penalty) = &mut snapshot.penalty {
         penalty.steps = 33;

@@ -39,6 +39,6 @@ fn fits(Operation { quota, charge, limit, .. }: &Operation<'_>, outcome: &Outcom
     // Penalties and leases also deny hits that fit.
     outcome.before.saturating_add(hits) <= capacity
         && quota.limit > 0
-        && quota.penalty_max.is_none()
+        && quota.penalty.is_none()
         && limit.is_some_and(|limit| limit.mode == Mode::Exact)
 }

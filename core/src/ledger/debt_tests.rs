@@ -9,7 +9,7 @@ use super::fixtures::*;
 use crate::bucket::Bucket;
 use crate::command::{Atomicity, Combiner, Command, Reply};
 use crate::descriptor::HITS_MAX;
-use crate::limit::{ColdStartMode, Quota, SMALL_MAX, Unit};
+use crate::limit::{ColdStartMode, Penalty, Quota, SMALL_MAX, Unit};
 use crate::replica::fixtures::{dump, restore};
 
 const NANO: Duration = Duration::from_nanos(1);
@@ -42,7 +42,7 @@ fn overdraft_peek_is_over_at_zero() {
 fn penalty_does_not_drop_costs() {
     for quota in quotas(10, Unit::Minute) {
         let (mut ledger, quota) =
-            (Ledger::new(), Quota { penalty_max: Some(SECOND * 900), ..quota });
+            (Ledger::new(), Quota { penalty: Some(Penalty::back_off(SECOND * 900)), ..quota });
         assert!(ledger.admit(1, &[op(0, quota, 1)], &[]));
         assert_eq!([5, 6].map(|hits| ledger.hit(quota, hits).over), [false, true]);
         assert!(ledger.hit(quota.with_overdraft(), 2).over);
@@ -128,11 +128,11 @@ proptest! {
     fn retry_after_debt_is_honest(
         algorithm in 0..3_usize,
         limit in prop_oneof![2..20_u64, 120..140_u64],
-        penalty_max in prop::option::of(Just(SECOND * 5)),
+        penalty in prop::option::of(Just(Penalty::back_off(SECOND * 5))),
         held in 0..2_u64,
         steps in vec((0..700_u64, 0..200_u64), 1..12),
     ) {
-        let quota = Quota { penalty_max, ..quotas(limit, Unit::Second)[algorithm] };
+        let quota = Quota { penalty, ..quotas(limit, Unit::Second)[algorithm] };
         let mut ledger = Ledger::new();
         ledger.reserve(1, &[op(0, quota, held)]);
         for (millis, percent) in steps {

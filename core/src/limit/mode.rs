@@ -28,6 +28,11 @@ impl Mode {
         if self == Self::Exact {
             return None;
         }
+        if quota.bans() {
+            return Some(
+                "`penalty.min` requires `mode: exact`, because a lease would let a banned client pass",
+            );
+        }
         if Duration::from_nanos(quota.window.nanos()) < WINDOW_MIN {
             return Some(
                 "a leased limit requires a window of at least `100ms`; use a longer window or \

@@ -3,7 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Algorithm, Alignment, Excess, Overflow, Period, Portion, QuotaSource, Unit, Window};
+use super::{
+    Algorithm, Alignment, Excess, Overflow, Penalty, Period, Portion, QuotaSource, Unit, Window,
+};
 use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
 use crate::time::Wall;
@@ -50,8 +52,8 @@ pub struct Quota {
     /// Whether hits that a fixed window refuses stay counted, as the reference service has it.
     /// Other algorithms never count them.
     pub counts_refused: bool,
-    /// The cap on back-off for clients that retry early. `None` disables penalties.
-    pub penalty_max: Option<Duration>,
+    /// The back-off for clients that retry early, or their ban.
+    pub penalty: Option<Penalty>,
     /// The initial state of a key that may predate the ledger.
     pub cold_start: ColdStartMode,
     /// Whether buckets track the time and limit of their last request. If so, a raised limit
@@ -102,7 +104,7 @@ impl Quota {
             window,
             algorithm: Algorithm::default(),
             counts_refused: true,
-            penalty_max: None,
+            penalty: None,
             cold_start: ColdStartMode::default(),
             tracks_last_request: true,
             excess: Excess::Deny,
@@ -199,7 +201,7 @@ impl Quota {
     /// The same quota for hits that were admitted already, which no bound may refuse.
     pub(crate) fn for_admitted(self) -> Self {
         let storage = if self.is_durable() { Storage::Durable } else { self.storage };
-        Self { penalty_max: None, counts_refused: false, storage, ..self }
+        Self { penalty: self.penalty_of_admitted(), counts_refused: false, storage, ..self }
     }
 
     /// Whether the hits stay counted even if the request is denied.
@@ -284,7 +286,7 @@ impl Quota {
     pub fn unlimited(self) -> Self {
         let counting = if self.algorithm.refills_steadily() { self } else { self.unbounded() };
         let (excess, cold_start) = (Excess::Allow, ColdStartMode::Fresh);
-        Self { excess, cold_start, penalty_max: None, ..counting }
+        Self { excess, cold_start, penalty: None, ..counting }
     }
 
     /// Whether it denies nothing.
@@ -365,12 +367,12 @@ impl Quota {
 
     /// The quota for each of `nodes` independent nodes: limit and burst are divided and rounded
     /// down, but a non-zero one stays at least one. The nodes together can therefore exceed a limit
-    /// smaller than their number. Buckets always start fresh, or no node would allow anything.
+    /// smaller than their number. Buckets start fresh, or no node would allow anything, and ban nobody.
     pub fn shared_by(self, nodes: u32) -> Self {
         let share = |number: u64| (number / u64::from(nodes.max(1))).max(number.min(1));
         let algorithm = self.algorithm.map_burst(share);
         let cold_start = ColdStartMode::Fresh;
-        Self { limit: share(self.limit), algorithm, cold_start, ..self }
+        Self { limit: share(self.limit), algorithm, cold_start, ..self.without_ban() }
     }
 
     /// The part of this quota that belongs to its buckets' identity; the number and the calendar do

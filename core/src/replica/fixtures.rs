@@ -15,7 +15,7 @@ use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::Charge;
 use crate::idempotency::Entry;
 use crate::key::{DomainTag, Fingerprint, HashSlot, Key, ReservationId};
-use crate::limit::{Algorithm, ColdStartMode, Period, Quota, Storage, Unit, Window};
+use crate::limit::{Algorithm, ColdStartMode, Penalty, Period, Quota, Storage, Unit, Window};
 use crate::reservation::Reservation;
 use crate::store::{Shard, ShardSnapshot};
 use crate::time::{LogTime, Now, Wall};
@@ -47,12 +47,12 @@ pub(super) fn quota(limit: u64) -> Quota {
         8 => (3, Algorithm::SlidingWindow),
         _ => (5, Algorithm::TokenBucket { burst: 2 }),
     };
-    let penalty_max = (limit == 4).then(|| Duration::from_nanos(20 * LENGTH));
+    let penalty = (limit == 4).then(|| Penalty::back_off(Duration::from_nanos(20 * LENGTH)));
     let counts_refused = limit == 0;
     // The last ones, one of each algorithm.
     let cold_start = if limit < 7 { ColdStartMode::Fresh } else { ColdStartMode::Spent };
     let numbers = Quota::per_unit(number, Unit::Second);
-    Quota { window, algorithm, counts_refused, penalty_max, cold_start, ..numbers }
+    Quota { window, algorithm, counts_refused, penalty, cold_start, ..numbers }
         .assert_unit(Unit::Second)
 }
 

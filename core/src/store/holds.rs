@@ -283,7 +283,7 @@ impl HeldHits {
         now: Now,
     ) -> Outcome {
         let wait = self.wait(bucket, quota, hits, now);
-        let penalty = outcome.retry_after.filter(|_| quota.penalty_max.is_some());
+        let penalty = outcome.retry_after.filter(|_| quota.penalty.is_some());
         let retry_after = Some(wait.max(penalty.unwrap_or_default()));
         Outcome { over: true, retry_after, ..outcome }
     }
@@ -291,7 +291,7 @@ impl HeldHits {
     /// Time until `hits` would pass without other traffic: when the bucket has capacity beyond all
     /// holds, or enough holds have expired, whichever is first.
     fn wait(&self, bucket: &Bucket, quota: &Quota, hits: u64, now: Now) -> Duration {
-        let quota = Quota { counts_refused: false, penalty_max: None, ..*quota };
+        let quota = Quota { counts_refused: false, penalty: None, ..*quota };
         let simulate = |hits| bucket.clone().charge(&quota, Charge::Hits(hits), now);
         let unheld = simulate(hits);
         if quota.window.is_endless() {

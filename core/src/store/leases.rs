@@ -187,7 +187,7 @@ impl Shard {
             return Grant { held, ..Grant::NONE };
         }
         // A penalty has to see every early hit.
-        let is_exhausted = peeked.remaining == 0 && quota.penalty_max.is_none();
+        let is_exhausted = peeked.remaining == 0 && quota.penalty.is_none();
         let denial = is_exhausted.then(|| copy.charge(quota, Charge::Hits(1), now).retry_after);
         let (interval, reset_after) = (renewal_interval(quota), peeked.reset_after);
         // Replies are replicated state, and older members count only what is in the bucket.

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::Shard;
 use super::fixtures::{BOUNDS, LENGTH, at, operation, quota};
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Quota};
+use crate::limit::{Algorithm, Penalty, Quota};
 use crate::time::Now;
 
 /// One quota per algorithm; the bucket is the same for any limit.
@@ -37,7 +37,10 @@ fn raised_rate_applies_since_last_request() {
 #[test]
 fn raised_limit_ends_the_penalty() {
     let with_penalty = |limit| {
-        quotas(limit).map(|quota| Quota { penalty_max: Some(Duration::from_secs(60)), ..quota })
+        quotas(limit).map(|quota| Quota {
+            penalty: Some(Penalty::back_off(Duration::from_secs(60))),
+            ..quota
+        })
     };
     for (few, more) in with_penalty(1).into_iter().zip(with_penalty(3)) {
         let mut shard = Shard::new(BOUNDS);
@@ -58,7 +61,7 @@ proptest! {
     fn changing_limits_never_exceed_the_largest(
         which in 0..3_usize,
         tracks_last_request in any::<bool>(),
-        penalty_max in prop_oneof![Just(None), Just(Some(Duration::from_nanos(LENGTH / 2)))],
+        penalty in prop_oneof![Just(None), Just(Some(Penalty::back_off(Duration::from_nanos(LENGTH / 2))))],
         steps in proptest::collection::vec((0..LENGTH / 3, 1..40_u64, 0..9_u64), 1..60),
     ) {
         let mut shard = Shard::new(BOUNDS);
@@ -66,7 +69,7 @@ proptest! {
         let mut now = LENGTH;
         for (pause, limit, hits) in steps {
             now += pause;
-            let quota = Quota { penalty_max, tracks_last_request, ..quotas(limit)[which] };
+            let quota = Quota { penalty, tracks_last_request, ..quotas(limit)[which] };
             let admitted = if passes(&mut shard, quota, hits, at(now)) { hits } else { 0 };
             history.push((now, limit, admitted));
             let (mut max, mut sum) = (0, 0);

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::descriptor::{Charge, Entry};
 use crate::key::KeySecret;
-use crate::limit::{Algorithm, Quota, Unit, Window};
+use crate::limit::{Algorithm, Penalty, Quota, Unit, Window};
 use crate::plan::{Label, Operation};
 use crate::time::{LogTime, Wall};
 
@@ -75,8 +75,8 @@ fn late_hit_counts_from_arrival() {
 
 #[test]
 fn late_refusal_never_shortens_penalty() {
-    let penalty_max = Some(Duration::from_nanos(100 * LENGTH));
-    let quota = Quota { penalty_max, ..quota(1, Algorithm::FixedWindow) };
+    let penalty = Some(Penalty::back_off(Duration::from_nanos(100 * LENGTH)));
+    let quota = Quota { penalty, ..quota(1, Algorithm::FixedWindow) };
     let mut shard = Shard::new(BOUNDS);
     let retry_at = |shard: &mut Shard, now| {
         let wait = hit(shard, quota, 1, at(now)).retry_after.unwrap_or_default();

@@ -106,7 +106,7 @@ mod tests {
     use super::super::charge_all_or_none;
     use super::super::fixtures::{ALL, BOUNDS, LENGTH, at, operation, quota};
     use super::*;
-    use crate::limit::ColdStartMode;
+    use crate::limit::{ColdStartMode, Penalty};
     use crate::store::Shard;
 
     proptest! {
@@ -116,7 +116,7 @@ mod tests {
             steps in proptest::collection::vec((0..LENGTH, 0..30_u64, any::<bool>(), 15..25_u64), 1..40),
             tracks_last_request in any::<bool>(),
             cold_start in prop_oneof![Just(ColdStartMode::Fresh), Just(ColdStartMode::Spent)],
-            penalty_max in prop_oneof![Just(None), Just(Some(Duration::from_nanos(20 * LENGTH)))],
+            penalty in prop_oneof![Just(None), Just(Some(Penalty::back_off(Duration::from_nanos(20 * LENGTH))))],
         ) {
             let mut shard = Shard::starting_at(at(LENGTH), BOUNDS);
             let names = ["a", "b", "a"];
@@ -125,7 +125,7 @@ mod tests {
                 nanos += pause;
                 let now = at(nanos);
                 let quota = |algorithm| {
-                    Quota { cold_start, penalty_max, tracks_last_request, ..quota(limit, algorithm) }
+                    Quota { cold_start, penalty, tracks_last_request, ..quota(limit, algorithm) }
                 };
                 let charge = |(name, algorithm)| operation((name, quota(algorithm)), Charge::Hits(hits));
                 let mut all: Vec<_> = names.into_iter().zip(ALL).map(charge).collect();

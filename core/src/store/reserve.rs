@@ -119,10 +119,10 @@ impl Shard {
         let others = self.current_holds(part.key, now).without(own).total();
         let mut copy = self.copy_bucket(part.key, &part.quota, now);
         let peeked = copy.charge(&part.quota, Charge::Hits(0), now);
-        let no_penalty = Quota { penalty_max: None, ..part.quota };
+        let no_penalty = Quota { penalty: None, ..part.quota };
         let available = copy.charge(&no_penalty, Charge::Hits(0), now).remaining;
         let available = available.saturating_sub(others);
-        let waits_for_penalty = peeked.remaining == 0 && part.quota.penalty_max.is_some();
+        let waits_for_penalty = peeked.remaining == 0 && part.quota.penalty.is_some();
         if waits_for_penalty { available.min(own) } else { available }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::fixtures::{ALL, BOUNDS, LENGTH, Limit, TestStore, at, key, operation, quota};
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Quota};
+use crate::limit::{Algorithm, Penalty, Quota};
 use crate::store::{FULL, ShardBounds};
 
 const NOW: u64 = 4 * LENGTH;
@@ -102,8 +102,8 @@ fn rollback_without_a_charge_is_ignored() {
 
 #[test]
 fn penalize_doubles_wait_without_spending() {
-    let penalty_max = Some(Duration::from_nanos(100 * LENGTH));
-    let limit = ("a", Quota { penalty_max, ..quota(1, Algorithm::FixedWindow) });
+    let penalty = Some(Penalty::back_off(Duration::from_nanos(100 * LENGTH)));
+    let limit = ("a", Quota { penalty, ..quota(1, Algorithm::FixedWindow) });
     let (mut real, mut notified) = (TestStore::new(), TestStore::new());
     for store in [&mut real, &mut notified] {
         store.hit(limit, 1, at(NOW));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::fixtures::{ALL, BOUNDS, LENGTH, Limit, TestStore, at, key, quota};
 use super::super::{FULL, ShardBounds};
 use super::*;
-use crate::limit::{Algorithm, Quota};
+use crate::limit::{Algorithm, Penalty, Quota};
 
 const HOUR: u64 = 3_600_000_000_000;
 /// Shortly after the beginning of a window.
@@ -19,8 +19,8 @@ fn for_each_algorithm(test: impl Fn(&mut TestStore, Limit)) {
 
 /// The same limit with and without a penalty. A peek must not grow the bucket.
 fn strict_and_plain(limit: Limit) -> (Limit, Limit) {
-    let penalty_max = Some(Duration::from_secs(60));
-    ((limit.0, Quota { penalty_max, ..limit.1 }), limit)
+    let penalty = Some(Penalty::back_off(Duration::from_secs(60)));
+    ((limit.0, Quota { penalty, ..limit.1 }), limit)
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::super::fixtures::{ALL, BOUNDS, LENGTH, Limit, TestStore, at, key, ope
 use super::super::{FULL, ShardBounds};
 use super::*;
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Quota};
+use crate::limit::{Algorithm, Penalty, Quota};
 
 const HOUR: u64 = 3_600_000_000_000;
 /// Shortly after the beginning of a window.
@@ -204,8 +204,8 @@ fn shadow_limit_never_caps_a_commit() {
 #[test]
 fn penalised_holder_spends_only_its_hold() {
     for_each_algorithm(|store, limit| {
-        let penalty_max = Some(Duration::from_secs(60));
-        let strict = (limit.0, Quota { penalty_max, ..limit.1 });
+        let penalty = Some(Penalty::back_off(Duration::from_secs(60)));
+        let strict = (limit.0, Quota { penalty, ..limit.1 });
         assert!(!store.hit(strict, 50, at(START)).over);
         let open = store.reserve(&[strict], 40, START + HOUR, at(START)).unwrap();
         // Refused by the algorithm itself, and retried early.
@@ -223,8 +223,8 @@ fn penalised_holder_spends_only_its_hold() {
 #[test]
 fn refusal_by_holds_starts_no_penalty() {
     for_each_algorithm(|store, limit| {
-        let penalty_max = Some(Duration::from_secs(60));
-        let strict = (limit.0, Quota { penalty_max, ..limit.1 });
+        let penalty = Some(Penalty::back_off(Duration::from_secs(60)));
+        let strict = (limit.0, Quota { penalty, ..limit.1 });
         let open = store.reserve(&[strict], 100, START + HOUR, at(START)).unwrap();
         for _ in 0..4 {
             assert!(store.hit(strict, 1, at(START)).over, "{limit:?}");

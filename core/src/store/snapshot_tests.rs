@@ -10,7 +10,7 @@ use super::*;
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
 use crate::key::{HoldKey, KeySecret};
-use crate::limit::{Algorithm, ColdStartMode, Quota};
+use crate::limit::{Algorithm, ColdStartMode, Penalty, Quota};
 use crate::store::{Part, charge_all_or_none, hold_all_or_none, release, settle};
 
 /// So tight that most insertions must evict.
@@ -91,14 +91,15 @@ fn limit(name: usize) -> Limit {
         2 | 3 => (12, Algorithm::SlidingWindow),
         _ => (200, Algorithm::SlidingWindow),
     };
-    let penalty_max = (name % 7 == 3).then_some(Duration::from_nanos(fixtures::LENGTH));
+    let penalty =
+        (name % 7 == 3).then_some(Penalty::back_off(Duration::from_nanos(fixtures::LENGTH)));
     // One of each algorithm.
     let is_spent = (5..8).contains(&name);
     let cold_start = if is_spent { ColdStartMode::Spent } else { ColdStartMode::Fresh };
     // Both eviction policies.
     let tracks_last_request = name.is_multiple_of(2);
     let quota = fixtures::quota(limit, algorithm);
-    (NAMES[name], Quota { penalty_max, cold_start, tracks_last_request, ..quota })
+    (NAMES[name], Quota { penalty, cold_start, tracks_last_request, ..quota })
 }
 
 /// A shard with the reservations that are open in it.

@@ -130,8 +130,10 @@ pub struct Route {
 pub struct Admission {
     /// Present if rules read the body.
     pub body: Option<Arc<BodyReader>>,
-    /// Whether a limit can queue requests.
+    /// Whether a token bucket can queue requests.
     pub queues: bool,
+    /// The longest time for which a decision can wait for slots.
+    pub slot_wait: Duration,
     /// Whether the access log shows how the limits applied.
     pub is_logged: bool,
     /// Whether requests hold slots or estimates until they end.

@@ -56,6 +56,9 @@ pub struct DecideRequest {
     /// empty, so that an earlier node refuses the request instead of charging both.
     #[prost(uint32, tag = "18")]
     pub overflowing_descriptors: u32,
+    /// Whether the agent waits for slots, so that a request that only finds none is not yet a denial.
+    #[prost(bool, tag = "19")]
+    pub waits_for_slots: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -118,6 +121,12 @@ pub struct DecideResponse {
     /// For `Holds.Redeem`, if the request is billed and has `wants_receipt`.
     #[prost(string, optional, tag = "12")]
     pub receipt: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the request lacks only slots that it may wait for, and may be tried as its next step.
+    #[prost(bool, tag = "13")]
+    pub lacks_slots: bool,
+    /// With `lacks_slots`, whether this is the stored reply to another attempt.
+    #[prost(bool, tag = "14")]
+    pub is_replay: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Status {

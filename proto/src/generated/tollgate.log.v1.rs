@@ -183,7 +183,7 @@ pub struct ChargeOp {
     #[prost(string, optional, tag = "11")]
     pub tier: ::core::option::Option<::prost::alloc::string::String>,
     /// The limit's own thresholds. Requires feature level 21.
-    #[prost(message, optional, boxed, tag = "40")]
+    #[prost(message, optional, boxed, tag = "12")]
     pub thresholds: ::core::option::Option<::prost::alloc::boxed::Box<Thresholds>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -247,8 +247,11 @@ pub struct Quota {
     /// Requires feature level 19.
     #[prost(bool, tag = "18")]
     pub has_exact_debt: bool,
+    /// If set, a denial bans the counter for at least this many seconds. Requires feature level 21.
+    #[prost(uint32, tag = "19")]
+    pub ban_seconds: u32,
     /// Requires feature level 21.
-    #[prost(enumeration = "Overflow", tag = "40")]
+    #[prost(enumeration = "Overflow", tag = "20")]
     pub overflow: i32,
 }
 /// The part of a quota that calendar windows, credits and metering add.
@@ -699,7 +702,7 @@ pub struct Part {
     pub quota_mode: bool,
     #[prost(string, optional, tag = "12")]
     pub tier: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(message, optional, boxed, tag = "40")]
+    #[prost(message, optional, boxed, tag = "13")]
     pub thresholds: ::core::option::Option<::prost::alloc::boxed::Box<Thresholds>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -7,7 +7,7 @@ use prost::Message as _;
 use prost::bytes::{BufMut as _, Bytes, BytesMut};
 use tollgate_core::command::{Atomicity, Command, Reply};
 use tollgate_core::key::Key;
-use tollgate_core::limit::{Algorithm, Quota, Unit};
+use tollgate_core::limit::{Algorithm, Penalty, Quota, Unit};
 use tollgate_core::replica::Replica;
 use tollgate_core::time::LogTime;
 
@@ -106,7 +106,7 @@ fn charge_takes_about_100_bytes() {
 fn largest_call_fits_a_batch() {
     let mut largest = charge_op(u64::MAX, quota());
     largest.text = "x".repeat(256).into();
-    largest.quota.penalty_max = Some(Duration::MAX);
+    largest.quota.penalty = Some(Penalty::back_off(Duration::MAX));
     let charges = vec![largest; CHARGES_MAX];
     let batch = batch(u64::MAX, vec![call(Command::Charge { charges, atomicity: Atomicity::All })]);
     let bytes = encode_batch(&batch);

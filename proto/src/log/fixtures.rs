@@ -14,7 +14,8 @@ use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::{Charge, HITS_MAX};
 use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, ColdStartMode, Excess, Period, Quota, QuotaSource, SMALL_MAX, Storage, Unit, Window,
+    Algorithm, ColdStartMode, Excess, Penalty, Period, Quota, QuotaSource, SMALL_MAX, Storage,
+    Unit, Window,
 };
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
@@ -84,7 +85,10 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
                 window: Window::from_duration(Duration::from_millis(700)).unwrap(),
                 algorithm,
                 counts_refused: shadow,
-                penalty_max: (number > 5).then_some(Duration::from_secs(9)),
+                penalty: Penalty::new(
+                    (number % 2 == 1).then_some(Duration::from_secs(3)),
+                    (number > 5).then_some(Duration::from_secs(9)),
+                ),
                 cold_start: if number % 2 == 0 {
                     ColdStartMode::Fresh
                 } else {

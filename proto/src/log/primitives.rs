@@ -6,8 +6,8 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, Alignment, ColdStartMode, Excess, Overflow, Period, Portion, Quota, QuotaSource,
-    Storage, Thresholds, Window,
+    Algorithm, Alignment, ColdStartMode, Excess, Overflow, Penalty, Period, Portion, Quota,
+    QuotaSource, Storage, Thresholds, Window,
 };
 use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
@@ -95,7 +95,11 @@ impl From<&Quota> for wire::Quota {
             algorithm: algorithm.into(),
             burst,
             counts_refused: quota.counts_refused,
-            penalty_max: quota.penalty_max.map(saturating_nanos),
+            penalty_max: quota.penalty.and_then(Penalty::max).map(saturating_nanos),
+            ban_seconds: match quota.penalty {
+                Some(Penalty::Ban(ban)) => ban.min_seconds.get(),
+                Some(Penalty::BackOff { .. }) | None => 0,
+            },
             cold_start_spent: quota.cold_start == ColdStartMode::Spent,
             tracks_last_request: quota.tracks_last_request,
             wait_millis: if let Excess::Queue { millis } = quota.excess {
@@ -118,6 +122,15 @@ impl From<&Quota> for wire::Quota {
             .into(),
             long_term: quota.is_long_term().then(|| write_long_term(quota)),
         }
+    }
+}
+
+#[inline]
+fn read_penalty(quota: &wire::Quota) -> Option<Penalty> {
+    let max = quota.penalty_max.map(Duration::from_nanos);
+    match quota.ban_seconds {
+        0 => max.map(Penalty::back_off),
+        seconds => Penalty::new(Some(Duration::from_secs(seconds.into())), max),
     }
 }
 
@@ -149,7 +162,7 @@ impl TryFrom<wire::Quota> for Quota {
             algorithm,
             overflow,
             counts_refused: quota.counts_refused,
-            penalty_max: quota.penalty_max.map(Duration::from_nanos),
+            penalty: read_penalty(&quota),
             cold_start: if quota.cold_start_spent {
                 ColdStartMode::Spent
             } else {

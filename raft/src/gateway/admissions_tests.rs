@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{ChargeOp, FinalCost, HoldAction, HoldOp};
+use tollgate_core::command::{ChargeOp, DecisionTag, FinalCost, HoldAction, HoldOp};
 use tollgate_core::key::ReservationId;
-use tollgate_core::limit::{Quota, Unit};
+use tollgate_core::limit::{Penalty, Quota, Unit};
 use tollgate_core::reservation::HOLD_TERM;
 
 use super::*;
@@ -97,6 +97,30 @@ async fn denial_by_rate_spends_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replayed_denial_spares_a_later_try() {
+    let fixture = Fixture::start(3, 3);
+    let (id, other_slot) = (fixture.node(1).reservation_id(&[]), hits(1, Quota::concurrent(1), 1));
+    let admit = |id, ops: &[ChargeOp]| {
+        let hold = |op: &ChargeOp| HoldOp { op: op.clone(), is_fixed: true, name: None };
+        Command::Admit { id, holds: ops.iter().map(hold).collect(), charges: Vec::new() }
+    };
+    let running = admit(fixture.node(1).reservation_id(&[]), std::slice::from_ref(&other_slot));
+    let Ok(Reply::Held { id: running, .. }) = fixture.ask(running).await else { panic!() };
+    let is_admitted = async |step, is_retry| {
+        let decision = Some(DecisionTag { session: 1, step, is_retry, ..DecisionTag::default() });
+        let call = Call { decision, ..Call::new(admit(id, &[slot(), other_slot.clone()])) };
+        let reply = fixture.node(1).execute(call, None).await.unwrap().response;
+        matches!(reply, Reply::Held { is_held: true, .. })
+    };
+    assert!(!is_admitted(3, false).await);
+    assert_eq!(fixture.taken()[0], 0);
+    fixture.update(running, HoldAction::Cancel).await;
+    assert!(is_admitted(4, false).await);
+    assert!(!is_admitted(3, true).await && is_admitted(4, true).await);
+    assert_eq!(fixture.taken()[0], 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn denial_by_hold_spends_nothing() {
     let fixture = Fixture::start(3, 3);
     for _ in 0..2 {
@@ -179,7 +203,8 @@ async fn release_ends_admission_in_all_groups() {
 #[tokio::test(start_paused = true)]
 async fn early_admissions_lengthen_a_penalty() {
     let fixture = Fixture::start(3, 3);
-    let quota = Quota { penalty_max: Some(MS * 900_000), ..bucket(1, 1, Unit::Minute) };
+    let quota =
+        Quota { penalty: Some(Penalty::back_off(MS * 900_000)), ..bucket(1, 1, Unit::Minute) };
     let id = fixture.try_admit(hits(2, quota, 1)).await.unwrap();
     fixture.update(id, HoldAction::Cancel).await;
     let wait = async || fixture.try_admit(hits(2, quota, 1)).await.unwrap_err()[2].retry_after;

@@ -167,7 +167,8 @@ impl DenialCache {
             }
             return None;
         }
-        if denial.quota.penalty_max.is_some() && self.claim_recheck(charging.key, now) {
+        let counts_early_hits = denial.quota.penalty.is_some_and(|it| it.max().is_some());
+        if counts_early_hits && self.claim_recheck(charging.key, now) {
             return None;
         }
         Some(denial.outcome_at(hits, now))
@@ -320,7 +321,7 @@ impl Denial {
 /// penalty ends. With holds, a few hits may pass earlier.
 fn opens_at_once(quota: &Quota, outcome: &Outcome) -> bool {
     let window_end = Some(outcome.reset_after);
-    let is_penalty = quota.penalty_max.is_some() && outcome.retry_after > window_end;
+    let is_penalty = quota.penalty.is_some() && outcome.retry_after > window_end;
     quota.algorithm.resets_at_once() && (outcome.retry_after == window_end || is_penalty)
 }
 

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::HashSlot;
 use tollgate_core::key::DomainTag;
-use tollgate_core::limit::{Algorithm, ColdStartMode, Unit, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Penalty, Unit, Window};
 
 use super::*;
 
@@ -140,12 +140,27 @@ fn snapshot_install_invalidates_older_denials() {
 #[test]
 fn penalised_bucket_is_rechecked_periodically() {
     let denials = DenialCache::new(1, 8);
-    let quota = Quota { penalty_max: Some(MS * 60_000), ..Quota::per_unit(10, Unit::Minute) };
+    let quota = Quota {
+        penalty: Some(Penalty::back_off(MS * 60_000)),
+        ..Quota::per_unit(10, Unit::Minute)
+    };
     let request = ChargeOp { quota, ..charging(1, 1) };
     let result = denials.insert(&request, &denied(MS * 10_000), &origin(5, 0, 0));
     assert_eq!(result, InsertResult::Inserted);
     let times = (1..=1_000).filter(|ms| denials.lookup(&request, at(*ms)).is_none());
     assert_eq!(times.collect::<Vec<_>>(), (1..=10).map(|tenth| tenth * 100).collect::<Vec<_>>());
+}
+
+#[test]
+fn fixed_ban_is_cached_until_lifted() {
+    let denials = DenialCache::new(1, 8);
+    let penalty = Penalty::new(Some(MS * 60_000), None);
+    let quota = Quota { penalty, ..Quota::per_unit(10, Unit::Second) };
+    let request = ChargeOp { quota, ..charging(1, 1) };
+    denials.insert(&request, &denied(MS * 60_000), &origin(5, 0, 0));
+    assert!((1..=1_000).all(|ms| denials.lookup(&request, at(ms)).is_some()));
+    denials.invalidate(1, 6, &[request.key]);
+    assert_eq!(denials.lookup(&request, at(1_001)), None);
 }
 
 /// An event on a key. The two steps of an invalidation are separate events.
@@ -220,12 +235,12 @@ fn quotas() -> impl Strategy<Value = Quota> {
     (1_u64..6, 1_u64..5_000, algorithm, any::<bool>(), cold_start).prop_map(
         |(limit, window, algorithm, counts_refused, cold_start)| {
             let window = Window::from_duration(Duration::from_millis(window)).unwrap();
-            let penalty_max = None;
+            let penalty = None;
             let notes_requests = true;
             Quota {
                 algorithm,
                 counts_refused,
-                penalty_max,
+                penalty,
                 cold_start,
                 tracks_last_request: notes_requests,
                 ..Quota::per_window(limit, window)

@@ -291,7 +291,13 @@ impl Driver<'_> {
         let Self { gateway, timing, .. } = *self;
         let Ok(reply) = &taken.result else { return Ok(false) };
         let ops = select_part(&self.request.ops, &taken.step.part);
-        if let Some(release) = taken.release() {
+        if let Some(mut release) = taken.release() {
+            if let Command::Admit { .. } = request.command {
+                // A request that waits for a slot tries again under the same ID. A retry that
+                // replays this denial must not cancel the holds of that later try.
+                let step = step_call(request, taken.number, Purpose::Undo, release.command);
+                release = Call { decision: step.decision, ..Call::new(step.command) };
+            }
             // Awaited, so that the holds cannot deny the client's next request.
             let released = gateway.call_group(reply.group, &release, timing).await;
             return Ok(released

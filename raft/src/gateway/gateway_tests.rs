@@ -8,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::{Call, Command, Reply};
-use tollgate_core::limit::{Quota, Unit};
+use tollgate_core::limit::{Penalty, Quota, Unit};
 use tollgate_core::time::Now;
 
 use super::fixture::{Fixture, MS, bucket, each, hits, outcomes, per_hour, refund, settle};
@@ -345,8 +345,10 @@ async fn denial_expires_before_limit_reopens() {
 #[tokio::test(start_paused = true)]
 async fn cache_does_not_change_penalties() {
     let fixture = Fixture::start(2, 1);
-    let quota =
-        Quota { penalty_max: Some(Duration::from_secs(3_000)), ..bucket(1, 1, Unit::Minute) };
+    let quota = Quota {
+        penalty: Some(Penalty::back_off(Duration::from_secs(3_000))),
+        ..bucket(1, 1, Unit::Minute)
+    };
     let charge = hits(0, quota, 1);
     let mut model: Option<Bucket> = None;
     for pause in [0, 101, 150, 5_000, 200, 61_000, 300, 900_000, 101, 2_000] {

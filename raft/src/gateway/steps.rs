@@ -70,7 +70,7 @@ impl<'a> Request<'a> {
     pub(super) fn is_reversible(&self) -> bool {
         self.ops.iter().all(|ChargeOp { quota, charge, .. }| {
             let leaves_trace =
-                quota.counts_refused || quota.records_debt() || quota.penalty_max.is_some();
+                quota.counts_refused || quota.records_debt() || quota.penalty.is_some();
             matches!(charge, Charge::Hits(_)) && !leaves_trace && quota.excess.wait().is_zero()
         })
     }

@@ -3,8 +3,9 @@
 //! gets its own (`TOLLGATE_WRITE_GENERATED=1` writes missing ones).
 
 mod accounts;
+mod bans;
+mod hex;
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,12 +20,14 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
 use tollgate_core::limit::{
-    Algorithm, ColdStartMode, Excess, Mode, Period, Quota, QuotaSource, Storage, Unit, Window,
+    Algorithm, ColdStartMode, Excess, Mode, Penalty, Period, Quota, QuotaSource, Storage, Unit,
+    Window,
 };
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::log::{decode_batch, encode_batch};
 
+use self::hex::{read_hex, write_hex};
 use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
 use crate::meta::{
@@ -46,14 +49,14 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
         _ => Algorithm::TokenBucket { burst: 20 },
     };
     let window = Window::from_duration(Duration::from_secs(60)).expect("a window");
-    let penalty_max = (number == 4).then_some(Duration::from_secs(9));
+    let penalty = (number == 4).then_some(Penalty::back_off(Duration::from_secs(9)));
     ChargeOp {
         key: Key::from_halves(number << 40, number),
         slot: HashSlot(5),
         quota: Quota {
             algorithm,
             counts_refused: false,
-            penalty_max,
+            penalty,
             tracks_last_request: false,
             undoes_debt: algorithm != Algorithm::SlidingWindow,
             has_exact_debt: algorithm != Algorithm::SlidingWindow,
@@ -135,6 +138,7 @@ fn batches(level: u32) -> Vec<Batch> {
         calls.extend(undone_debts(time_of(calls.len())).map(Call::new));
     }
     calls.extend((level >= LEVEL_OF_EXACT_DEBT).then(exact_debt));
+    calls.extend(bans::calls(level));
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
@@ -342,22 +346,6 @@ fn assert_decodes(group: u32, golden: &[Bytes], entries: &[Bytes]) {
     let (_, data) = decoder.finish().expect("whole");
     let restored = GroupState::from_view(data.into_view());
     assert_eq!(frames(group, &restored), frames(group, &machine(group, entries)), "group {group}");
-}
-
-fn write_hex(kind: &str, all: &[Bytes], to: &mut String) {
-    for bytes in all {
-        let hex: String = bytes.iter().fold(String::new(), |mut hex, byte| {
-            write!(hex, "{byte:02x}").expect("written");
-            hex
-        });
-        writeln!(to, "{kind} {hex}").expect("written");
-    }
-}
-
-fn read_hex(text: &str, kind: &str) -> Vec<Bytes> {
-    let of_kind = text.lines().filter_map(|line| line.strip_prefix(kind)?.strip_prefix(' '));
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    of_kind.map(|hex| hex.as_bytes().chunks(2).filter_map(byte).collect()).collect()
 }
 
 fn path(level: u32) -> PathBuf {

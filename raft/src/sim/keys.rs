@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_core::command::{ChargeOp, HashSlot, HoldOp};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key};
-use tollgate_core::limit::{Algorithm, Quota, Storage, Window};
+use tollgate_core::limit::{Algorithm, Penalty, Quota, Storage, Window};
 
 use super::rng::SimRng;
 
@@ -109,8 +109,8 @@ pub(super) fn limits(rng: &mut SimRng, groups: u16) -> Vec<SimLimit> {
     add(0, quota(400, 1_000, Algorithm::SlidingWindow), Usage::Hits, 40);
     let refused = Quota { counts_refused: true, ..quota(6, 700, Algorithm::FixedWindow) };
     add(0, refused, Usage::Hits, 2);
-    let penalty = Some(Duration::from_secs(2));
-    let penalised = Quota { penalty_max: penalty, ..quota(4, 500, Algorithm::SlidingWindow) };
+    let penalty = Some(Penalty::back_off(Duration::from_secs(2)));
+    let penalised = Quota { penalty, ..quota(4, 500, Algorithm::SlidingWindow) };
     add(groups - 1, penalised, Usage::Hits, 1);
     for cold in 0..12 {
         let usage = if cold % 2 == 0 { Usage::Hits } else { Usage::Plans };

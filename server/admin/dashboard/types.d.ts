@@ -110,6 +110,7 @@ export interface Limit extends Refill {
   limit: number | null;
   time_zone?: string;
   metered?: boolean;
+  wait_seconds?: number;
 }
 
 /** A row of /v1/usage. */
@@ -124,6 +125,7 @@ export interface Quota extends Refill {
   held: number;
   debt?: number;
   shadow?: boolean;
+  banned_until?: string;
   rolled_over?: number;
   overflows_to?: string[];
   thresholds?: string[];

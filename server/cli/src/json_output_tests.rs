@@ -55,6 +55,7 @@ pub(super) fn limit() -> LimitRow {
         window_seconds: Some(1.0),
         unit: some(),
         burst: Some(1),
+        penalty_min_seconds: None,
         penalty_max_seconds: Some(1.0),
         shadow: true,
         quota_mode: true,

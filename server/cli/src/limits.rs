@@ -123,6 +123,7 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
         "+UNIT",
         "+>BURST",
         "+PENALTY",
+        if limits.limits.iter().any(|it| it.penalty_min_seconds.is_some()) { "BAN" } else { "" },
         "+INITIAL STATE",
         "+SHARED WITH",
     ]);
@@ -138,6 +139,7 @@ fn list(limits: &Limits, domain: Option<&str>, style: &Style) -> String {
             cell(limit.unit.clone()),
             cell(limit.burst.filter(|_| !limit.is_concurrent())),
             cell(limit.penalty_max_seconds.map(human_time)),
+            cell(limit.penalty_min_seconds.map(human_time)),
             cell(initial_state(limit)),
             cell(limit.named.clone()),
         ]);
@@ -172,10 +174,11 @@ fn show(limit: &LimitRow, style: &Style) -> String {
             if algorithm.and_then(Algorithm::burst).is_some() {
                 line("burst", cell(limit.burst));
             }
-            limit.wait_seconds.into_iter().for_each(|wait| line("max wait", human_time(wait)));
+            limit.penalty_min_seconds.into_iter().for_each(|min| line("ban", human_time(min)));
             line("max penalty", limit.penalty_max_seconds.map_or("none".to_owned(), human_time));
         }
     }
+    limit.wait_seconds.into_iter().for_each(|wait| line("max wait", human_time(wait)));
     if limit.overdraft {
         line("overdraft", "costs that callers report afterwards can become debt".to_owned());
     }
@@ -233,6 +236,7 @@ mod tests {
             metered: false,
             unit: Some("minute".into()),
             burst: Some(5),
+            penalty_min_seconds: None,
             penalty_max_seconds: None,
             shadow: false,
             quota_mode: false,

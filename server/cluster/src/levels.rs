@@ -22,6 +22,8 @@ fn required(command: &Command) -> u32 {
         _ if op.quota.is_indirect() || op.quota.rollover.is_some() || op.thresholds.is_some() => {
             LEVEL_OF_PLANS
         }
+        // A shadow limit must deny nothing, so it counts without its ban.
+        _ if op.quota.bans() && !op.shadow => LEVEL_OF_PLANS,
         _ if op.quota.is_long_term() && Label::domain_of(&op.text) == NAMED_DOMAIN => {
             LEVEL_OF_CUSTOMERS
         }
@@ -87,6 +89,9 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         if level < LEVEL_OF_DECISIONS {
             quota.source = QuotaSource::UNKNOWN;
         }
+        if level < LEVEL_OF_PLANS {
+            *quota = quota.without_ban();
+        }
         quota.undoes_debt &= level >= LEVEL_OF_UNDONE_DEBT;
         quota.has_exact_debt &= level >= LEVEL_OF_EXACT_DEBT;
         quota.keeps_books &= level >= LEVEL_OF_BOOKS;
@@ -149,12 +154,43 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tollgate_core::command::{Atomicity, HashSlot};
     use tollgate_core::descriptor::{Charge, Entry};
     use tollgate_core::key::DomainTag;
-    use tollgate_core::limit::Unit;
+    use tollgate_core::limit::{Penalty, Unit};
 
     use super::*;
+
+    #[test]
+    fn bans_need_the_level_of_plans() {
+        let secret = KeySecret::new([7; 16]);
+        let penalty = Penalty::new(Some(Duration::from_secs(60)), None);
+        let quota = Quota { penalty, ..Quota::per_unit(1, Unit::Day) };
+        let adapted = |level, shadow| {
+            let op = ChargeOp {
+                key: secret.hasher("d").finish(quota.shape(0)),
+                slot: HashSlot(0),
+                quota,
+                charge: Charge::Hits(1),
+                domain: DomainTag(5),
+                text: "d".into(),
+                shadow,
+                quota_mode: false,
+                tier: None,
+                thresholds: None,
+            };
+            let mut call =
+                Call::new(Command::Charge { charges: vec![op], atomicity: Atomicity::All });
+            let is_possible = adapt(level, &secret, &mut call);
+            let Command::Charge { charges, .. } = call.command else { panic!() };
+            is_possible.then(|| charges[0].quota.bans())
+        };
+        assert_eq!(adapted(LEVEL_OF_PLANS, false), Some(true));
+        assert_eq!(adapted(LEVEL_OF_PLANS - 1, false), None);
+        assert_eq!(adapted(LEVEL_OF_PLANS - 1, true), Some(false));
+    }
 
     #[test]
     fn older_levels_share_by_domain() {

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use tollgate_core::descriptor::HITS_MAX;
-use tollgate_core::limit::{Algorithm, ColdStartMode, Quota, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, Penalty, Quota, Window};
 
 use super::quantity::HumanDuration;
-use super::raw::RawAlgorithm;
+use super::raw::{RawAlgorithm, RawPenalty};
 
 /// The longest window and the longest penalty: the protocol's year.
 const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
@@ -37,7 +37,7 @@ pub(super) struct QuotaSpec {
     pub(super) algorithm: Option<RawAlgorithm>,
     /// Absent where nothing was written, like the penalty.
     pub(super) burst: Option<u64>,
-    pub(super) penalty_max: Option<Duration>,
+    pub(super) penalty: Option<RawPenalty>,
     pub(super) cold_start: ColdStartMode,
 }
 
@@ -47,7 +47,8 @@ pub(super) enum QuotaField {
     Limit,
     Window,
     Burst,
-    Penalty,
+    /// This key of the penalty.
+    Penalty(&'static str),
 }
 
 impl QuotaSpec {
@@ -58,9 +59,13 @@ impl QuotaSpec {
             Algorithm::SlidingWindow => RawAlgorithm::SlidingWindow,
             Algorithm::TokenBucket { .. } => RawAlgorithm::TokenBucket,
         };
-        let Quota { penalty_max, cold_start, .. } = *quota;
+        let Quota { penalty, cold_start, .. } = *quota;
+        let penalty = penalty.map(|it| RawPenalty {
+            min: it.min().map(HumanDuration),
+            max: it.max().map(HumanDuration),
+        });
         let window = Some(Duration::from_nanos(quota.window.nanos()));
-        Self { limit, window, algorithm: Some(algorithm), burst, penalty_max, cold_start }
+        Self { limit, window, algorithm: Some(algorithm), burst, penalty, cold_start }
     }
 
     /// The quota if it is valid; otherwise calls `report` for every error.
@@ -80,13 +85,7 @@ impl QuotaSpec {
             }
             window
         });
-        if let Some(max) = self.penalty_max
-            && !(PENALTY_MIN..=DURATION_MAX).contains(&max)
-        {
-            let message =
-                format!("`penalty.max` must be between 1s and 365d, found {}", HumanDuration(max));
-            report(QuotaField::Penalty, message);
-        }
+        let penalty = self.penalty.and_then(|raw| self.validate_penalty(raw, &mut report));
         for (field, number) in
             [(QuotaField::Limit, Some(self.limit)), (QuotaField::Burst, self.burst)]
         {
@@ -115,8 +114,41 @@ impl QuotaSpec {
         };
         let window = window.filter(|_| is_valid)?;
         let quota = Quota::per_unit(self.limit, window.unit());
-        let Self { penalty_max, cold_start, .. } = *self;
-        Some(Quota { window, algorithm, penalty_max, cold_start, ..quota })
+        Some(Quota { window, algorithm, penalty, cold_start: self.cold_start, ..quota })
+    }
+
+    fn validate_penalty(
+        &self,
+        raw: RawPenalty,
+        report: &mut impl FnMut(QuotaField, String),
+    ) -> Option<Penalty> {
+        let (min, max) = (raw.min.map(|it| it.0), raw.max.map(|it| it.0));
+        for (key, written) in [("min", raw.min), ("max", raw.max)] {
+            let Some(found @ HumanDuration(time)) = written else { continue };
+            let rule = if !(PENALTY_MIN..=DURATION_MAX).contains(&time) {
+                "between 1s and 365d"
+            } else if min.is_some() && time.subsec_nanos() > 0 {
+                "a whole number of seconds"
+            } else if Some(time) < min {
+                "at least `penalty.min`"
+            } else {
+                continue;
+            };
+            report(
+                QuotaField::Penalty(key),
+                format!("`penalty.{key}` must be {rule}, found {found}"),
+            );
+        }
+        if min.is_none() && max.is_none() {
+            let message = "`penalty` requires `min` for a ban, or `max` for a growing wait";
+            report(QuotaField::Penalty("max"), message.to_owned());
+        }
+        if min.is_some() && self.cold_start == ColdStartMode::Spent {
+            let message = "`penalty.min` and `initial_state: exhausted` cannot be used together, \
+                           because a restart would ban every client";
+            report(QuotaField::Penalty("min"), message.to_owned());
+        }
+        Penalty::new(min, max)
     }
 
     /// Whether a token bucket can count in whole nanoseconds.
@@ -147,7 +179,7 @@ mod tests {
         window: Some(Duration::from_secs(60)),
         algorithm: Some(RawAlgorithm::FixedWindow),
         burst: None,
-        penalty_max: None,
+        penalty: None,
         cold_start: ColdStartMode::Fresh,
     };
 
@@ -183,10 +215,14 @@ mod tests {
         let spec = QuotaSpec {
             window: Some(Duration::ZERO),
             burst: Some(0),
-            penalty_max: Some(Duration::from_millis(999)),
+            penalty: Some(RawPenalty {
+                min: None,
+                max: Some(HumanDuration(Duration::from_millis(999))),
+            }),
             ..BUCKET
         };
-        assert_eq!(errors(&spec), [QuotaField::Window, QuotaField::Penalty, QuotaField::Burst]);
+        let penalty = QuotaField::Penalty("max");
+        assert_eq!(errors(&spec), [QuotaField::Window, penalty, QuotaField::Burst]);
         assert_eq!(errors(&QuotaSpec { burst: Some(5), ..FIXED }), [QuotaField::Burst]);
         let too_fast = QuotaSpec { limit: 1_000_000_001, window: second, ..BUCKET };
         assert_eq!(errors(&too_fast), [QuotaField::Limit]);

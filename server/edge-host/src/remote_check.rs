@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::HeaderMap;
 use tollgate_auth::{REPORTS_END_KEY, ROUTE_KEY, reasons};
@@ -15,7 +16,7 @@ use tollgate_nodes::{
 use tollgate_proto::authorization::{CheckRequestView, CheckResponse, EncodedCheck, ValueKind};
 use tollgate_service::authorize::{
     BILL_KEY, DECISION_KEY, EDGE_KEY, IDENTITY_KEY, RECEIPT_METADATA, ROUTE_DIGEST_KEY,
-    ROUTE_HASH_KEY, ROUTES_VERSION_KEY, WITHDRAWALS,
+    ROUTE_HASH_KEY, ROUTES_VERSION_KEY, SLOT_WAIT_KEY, WITHDRAWALS,
 };
 use tollgate_service::decide::{Decider, Receipt};
 use tollgate_service::holds::{Hold, Holder};
@@ -29,13 +30,15 @@ pub(super) struct RemoteCheck {
     pub(super) access: Rc<NodeAccess>,
     pub(super) decision: OpenDecision,
     pub(super) message: EncodedCheck,
-    /// The credentials and the trace context of a sampled request.
+    /// The credentials and any trace context, if the request needs a call of its own.
     pub(super) traced: Option<HeaderMap>,
     /// Present if the request may hold slots or estimates.
     pub(super) holder: Option<Arc<Holder>>,
     /// Present if the request may pay fixed costs to billed limits.
     pub(super) refunds: Option<Arc<Decider>>,
     pub(super) client: Option<IpAddr>,
+    /// How long the request may wait for slots.
+    pub(super) wait: Duration,
 }
 
 /// The end of a [`RemoteCheck`].
@@ -65,7 +68,7 @@ impl Drop for ReceiptGuard {
 
 impl RemoteCheck {
     pub(super) async fn run(self) -> Checked {
-        let Self { access, decision, message, traced, holder, refunds, client } = self;
+        let Self { access, decision, message, traced, holder, refunds, client, wait } = self;
         let mut asked = Vec::new();
         let mut tagged_hold = None;
         let bill = refunds.as_ref().map(|decider| decider.backlog().open_bill(None));
@@ -89,7 +92,9 @@ impl RemoteCheck {
                 };
                 hold = Some(id.to_string());
             }
+            let wait = (!attempt.wait.is_zero()).then(|| attempt.wait.as_millis().to_string());
             let context = [
+                (SLOT_WAIT_KEY, wait.as_deref()),
                 (DECISION_KEY, tag.as_deref()),
                 (REPORTS_END_KEY, hold.as_deref()),
                 (BILL_KEY, bill_text.as_deref()),
@@ -97,8 +102,12 @@ impl RemoteCheck {
             let context = context.into_iter().filter_map(|(key, value)| Some((key, value?)));
             attempt.node.check(&access.credentials, traced.as_ref(), message.to_message(context))
         };
-        let rules =
-            CallRules { repeat: Repeat::TaggedOrLost, is_decision: true, ..CallRules::default() };
+        let rules = CallRules {
+            repeat: Repeat::TaggedOrLost,
+            is_decision: true,
+            wait,
+            ..CallRules::default()
+        };
         let reply = access.nodes.call(rules, send, judge).await;
         let receipt = refunds.and_then(|refunds| {
             let text = metadata_text(&reply.as_ref().ok()?.response, RECEIPT_METADATA)?;

@@ -18,6 +18,7 @@ use tollgate_core::time::Clock;
 use tollgate_edge::{Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest};
 use tollgate_nodes::{NodeError, Outcome, Reply};
 use tollgate_proto::authorization::{self as wire, CheckResponse, HeaderValueOption, HttpResponse};
+use tollgate_runtime::boxed::out_of_line;
 use tollgate_service::authorize::{
     AuthzService, DELAY_METADATA, FIRST_KEY, HOLD_METADATA, LIMITS_METADATA, PROOF_METADATA,
     QUOTAS_METADATA,
@@ -147,7 +148,9 @@ impl RemoteDecider {
             earlier.await;
         }
         let context = self.local.tracer().call_metadata(request.headers);
-        let mut traced = (!context.is_empty()).then_some(context);
+        let wait = request.admission.map_or(Duration::ZERO, |it| it.slot_wait);
+        // A call in a shared stream could not be cancelled.
+        let mut traced = (!context.is_empty() || !wait.is_zero()).then_some(context);
         if let Some(metadata) = &mut traced {
             metadata.extend(HeaderMap::clone(&self.access.credentials));
         }
@@ -162,7 +165,12 @@ impl RemoteDecider {
                 .filter(|it| it.refunds)
                 .map(|_| Arc::clone(&self.verdicts.decider)),
             client: request.client,
+            wait,
         };
+        if !wait.is_zero() {
+            // If the client leaves, the cancelled call takes its request out of the node's queue.
+            return Some(out_of_line(|| check.run()).await);
+        }
         // If the client leaves, the task still ends within the call's timeout. The ledger accepts
         // the decision's later steps until then. The result is dropped, which
         // cancels the holds after the node has taken them.

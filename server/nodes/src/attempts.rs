@@ -36,6 +36,8 @@ pub struct CallRules {
     pub repeat: Repeat,
     /// Whether the call's duration shows how long the node needs to decide.
     pub is_decision: bool,
+    /// How long a node may hold the call back for a slot, in addition to its timeouts.
+    pub wait: Duration,
 }
 
 /// Whether a call whose outcome is unknown may be sent again.
@@ -77,6 +79,8 @@ pub struct Attempt {
     pub is_retry: bool,
     /// How long the caller waits for this attempt.
     pub timeout: Duration,
+    /// The part of that time for which the node may hold the call back.
+    pub wait: Duration,
 }
 
 /// The attempts of one call so far.
@@ -88,6 +92,8 @@ pub(crate) struct Attempts<'a> {
     is_hurried: bool,
     time_max: Duration,
     deadline: Monotonic,
+    /// Until when a node may hold the call back, if at all.
+    waits_until: Option<Monotonic>,
     pub(crate) hedge_delay: Duration,
     all: Vec<Sent>,
 }
@@ -129,10 +135,11 @@ impl<'a> Attempts<'a> {
         Self {
             nodes,
             repeat: rules.repeat,
-            is_decision: rules.is_decision,
+            is_decision: rules.is_decision && rules.wait.is_zero(),
             is_hurried: time_max < attempt_timeout,
             time_max,
-            deadline: now.plus(time_max),
+            deadline: now.plus(time_max).plus(rules.wait),
+            waits_until: (!rules.wait.is_zero()).then(|| now.plus(rules.wait)),
             hedge_delay: first.health().call_timeout(HEDGE_DELAY_MIN).min(hedge_delay_max),
             all: Vec::new(),
         }
@@ -141,10 +148,11 @@ impl<'a> Attempts<'a> {
     /// Begins an attempt, and returns its index.
     pub(crate) fn start(&mut self, node: Node, now: Monotonic) -> (usize, Attempt) {
         let is_retry = self.count(|stage| stage != Stage::Unprocessed) > 0;
-        let timeout = node.attempt_timeout().min(self.deadline.since(now));
+        let wait = self.waits_until.map_or(Duration::ZERO, |until| until.since(now));
+        let timeout = (node.attempt_timeout() + wait).min(self.deadline.since(now));
         let deduplicates = node.deduplicates();
         self.all.push(Sent { node: node.clone(), at: now, deduplicates, stage: Stage::InFlight });
-        (self.all.len() - 1, Attempt { node, is_retry, timeout })
+        (self.all.len() - 1, Attempt { node, is_retry, timeout, wait })
     }
 
     /// Records a response, and returns the node of a further attempt.
@@ -259,7 +267,10 @@ impl<'a> Attempts<'a> {
     }
 
     fn is_silent(&self, sent: &Sent, now: Monotonic) -> bool {
-        sent.stage == Stage::InFlight && sent.node.silence(now) >= self.hedge_delay / 2
+        // Only its health check shows whether a node that may hold the call back is well.
+        let may_wait =
+            self.waits_until.is_some() && sent.node.health().state() == NodeState::Serving;
+        sent.stage == Stage::InFlight && !may_wait && sent.node.silence(now) >= self.hedge_delay / 2
     }
 
     fn may_retry(&self, now: Monotonic) -> bool {

@@ -36,6 +36,9 @@ impl Nodes {
         judge: impl Fn(&R) -> Outcome,
     ) -> Result<Reply<R>, NodeError> {
         let mut now = self.clock.monotonic();
+        if !rules.wait.is_zero() && rules.first.is_none() {
+            rules.first = self.for_waiting();
+        }
         let Some(first) = self.first(rules.first.take(), now) else {
             let status = Status::unavailable("cannot resolve the address of any node");
             return Err(NodeError::Unprocessed(status));

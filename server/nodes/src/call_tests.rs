@@ -150,6 +150,29 @@ async fn overload_is_not_doubled() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn waiting_calls_stay_at_one_node() {
+    let (nodes, wait) = (five(true), Duration::from_secs(30));
+    let rules = CallRules { repeat: Repeat::Tagged, is_decision: true, wait, ..Default::default() };
+    let (before, mut sent) = (nodes.all()[0].attempt_timeout(), Vec::new());
+    for _ in 0..5 {
+        let send = |attempt: Attempt| {
+            sent.push(attempt.node);
+            after(attempt.wait).map(Ok)
+        };
+        assert!(!nodes.call(rules.clone(), send, |()| Final).await.unwrap().is_in_doubt);
+    }
+    assert!(sent.len() == 5 && sent.iter().all(|node| *node == sent[0]));
+    assert_eq!((sent[0].attempt_timeout(), nodes.preferred().len()), (before, 5));
+    let send = |attempt: Attempt| {
+        respond(&sent[0], false, 1);
+        assert_eq!(attempt.wait < wait, attempt.is_retry);
+        after(if attempt.is_retry { Duration::ZERO } else { wait }).map(Ok)
+    };
+    let hedged = timeout(Duration::from_secs(1), nodes.call(rules, send, |()| Final)).await;
+    assert!(hedged.unwrap().unwrap().is_in_doubt);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_decisions_lengthen_the_timeout() {
     let nodes = measured(&[1], |_, _| ());
     let before = nodes.all()[0].attempt_timeout();

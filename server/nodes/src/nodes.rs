@@ -1,6 +1,6 @@
 //! The nodes of one process, and the choice among them.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -32,6 +32,7 @@ pub struct Nodes {
     sessions: ThreadLocal<Arc<Session>>,
     rotation: AtomicUsize,
     balance: AtomicU64,
+    seed: u64,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -55,6 +56,7 @@ impl Nodes {
             sessions: ThreadLocal::new(),
             rotation: AtomicUsize::new(0),
             balance: AtomicU64::new(BUDGET.capacity()),
+            seed: RandomState::new().hash_one(()),
             clock,
         }
     }
@@ -118,6 +120,12 @@ impl Nodes {
             return Some(node.clone());
         }
         self.choose(&set, now, |_| true)
+    }
+
+    /// The node for all calls of this process that may wait for slots, so that they keep their order.
+    #[cold]
+    pub(crate) fn for_waiting(&self) -> Option<Node> {
+        self.ranked(self.seed).into_iter().next()
     }
 
     /// The best of the eligible nodes, for this core. Among equals, the leader saves a hop.

@@ -27,6 +27,7 @@ mod macros;
 mod origin;
 pub mod respond;
 pub mod route_sync;
+pub mod slot_queue;
 pub mod snapshot;
 pub mod webhooks;
 

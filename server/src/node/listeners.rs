@@ -123,6 +123,7 @@ impl Listeners {
         let edges =
             edges(config, &addresses.edge, |name, tls| acceptor(name, tls, Protocol::Either))?;
         let holds = HolderThread::start(&parts.decider, parts.decided_by.clone())?;
+        parts.decider.slot_queue().end_with(parts.callers.clone(), config.node.drain_timeout);
         let edge = start_edge(config, &edges, &parts, &holds)?;
         let decision_api = decision_api(config, &parts.decider, &parts.access);
         let edges = edge_control_service(config, &parts);

@@ -39,7 +39,7 @@ pub use self::edge::{
 };
 pub use self::holds::{
     HeldLimit, HoldGauges, count_debt, count_dropped_hits, count_estimated, count_lost_hold,
-    count_settlement,
+    count_settlement, count_slot_wait, set_slot_waiters,
 };
 pub use self::leases::{
     LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,

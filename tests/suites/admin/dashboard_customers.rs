@@ -49,3 +49,30 @@ async fn operator_upgrades_limited_customer() -> anyhow::Result<()> {
     ensure!(acme["tier"] == "pro" && acme["labels"] == json!({"region": "eu"}), "{acme}");
     Ok(())
 }
+
+const PLANS: &str = "providers: {keys: {api_key: {}}}
+limits:
+  yearly: {by: [client], limit: 2, window: year, metered: true, thresholds: [50%, 1]}
+  tokens: {by: [client], limit: 0, window: never}
+  brief: {by: [client], limit: 100, window: 1s, metered: true, rollover: 40}
+  models: {by: [client, 'query:model'], limit: 50, window: year, metered: true, max_values: 1}
+  logins: {by: [client], limit: 1, window: 365d, penalty: {min: 1h}}
+  streams: {by: [client], concurrent: 8, wait: 2s}
+routes:
+  - {id: login, match: {path: /login}, auth: keys, limits: [logins], direct_response: {body: ok}}
+  - {id: chat, auth: keys, limits: [{name: yearly, else: tokens}, brief, models, streams], direct_response: {body: ok}}";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask interop` runs it"]
+async fn client_page_shows_the_whole_plan() -> anyhow::Result<()> {
+    let name = "admin::dashboard_customers::client_page_shows_the_whole_plan";
+    let Some(browser) = Browser::or_skip(name) else { return Ok(()) };
+    let node = Tollgate::builder().node("data_dir: data").edge("").sections(PLANS).start().await?;
+    node.run_json(&["clients", "create", "acme"])?;
+    let scenario = json!({
+        "link": node.run_json(&["dashboard", "--role", "operator"])?["url"],
+        "edge": node.edge_addr()?,
+        "key": node.run_json(&["keys", "create", "--client", "acme"])?["key"],
+    });
+    browser.run("plans.cjs", &scenario).await
+}

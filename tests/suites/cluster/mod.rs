@@ -1,6 +1,7 @@
 //! Clusters of real processes: counting, membership and faults.
 
 mod auto_join;
+mod bans;
 pub(crate) mod bootstrap;
 pub(crate) mod callers;
 pub(crate) mod consistency;

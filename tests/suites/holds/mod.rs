@@ -10,6 +10,7 @@ pub(crate) mod proxies;
 mod renames;
 mod seen;
 mod voids;
+mod waits;
 
 use std::net::SocketAddr;
 use std::time::Duration;

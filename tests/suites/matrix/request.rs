@@ -161,7 +161,7 @@ impl<'a> PreparedRequest<'a> {
 
 /// Calls the decision API.
 pub(super) async fn call(address: SocketAddr, verb: &str, body: String) -> anyhow::Result<Value> {
-    let headers = [("content-type", "application/json")];
+    let headers = [("content-type", "application/json"), ("tollgate-timeout-ms", "10000")];
     Ok(observe(&http::post(address, &format!("/v1/{verb}"), &headers, body).await?))
 }
 

@@ -116,6 +116,7 @@ class Endpoints:
             raise RequestError("too_large", message)
         target = self._parse_url(url + call.path)
         request = httpx.Request(call.method, target, headers=self._headers, content=content)
+        request.headers["tollgate-timeout-ms"] = str(int(seconds * 1000))
         # Counted first, because the caller may be cancelled.
         call.in_doubt += 1
         try:

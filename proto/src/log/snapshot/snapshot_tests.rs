@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 use prost::bytes::{Bytes, BytesMut};
 use tollgate_core::command::Command;
-use tollgate_core::limit::{Algorithm, Quota, Unit};
+use tollgate_core::limit::{Algorithm, Penalty, Quota, Unit};
 use tollgate_core::replica::{Batch, Replica, Session};
 
 use super::super::fixtures::*;
@@ -36,7 +36,8 @@ fn populated() -> Replica {
     let quotas =
         [Algorithm::FixedWindow, Algorithm::SlidingWindow, Algorithm::TokenBucket { burst: 9 }]
             .map(|algorithm| Quota { algorithm, ..Quota::per_unit(5, Unit::Minute) });
-    let penalised = Quota { penalty_max: Some(Duration::from_secs(60)), ..quotas[0] };
+    let penalised =
+        Quota { penalty: Some(Penalty::back_off(Duration::from_secs(60))), ..quotas[0] };
     let calls = quotas.into_iter().chain([penalised]).zip(1..);
     let mut calls: Vec<_> = calls.map(|(quota, number)| hit(charge_op(number, quota))).collect();
     let fingerprint = tollgate_core::key::Fingerprint::from_halves(1, 2);

@@ -71,6 +71,9 @@ pub struct CounterRow {
     /// Whether the latest hit was before counters stored their quotas. `limit` is then the limit's own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub quota_unknown: bool,
+    /// When the counter's ban ends, in RFC 3339. Absent if it is not banned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub banned_until: Option<String>,
 }
 
 /// One lease on a counter.

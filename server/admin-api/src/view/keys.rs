@@ -261,6 +261,9 @@ pub struct UsageRow {
     /// The part of `number` that has rolled over from earlier windows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_over: Option<u64>,
+    /// When the counter's ban ends, in RFC 3339 format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub banned_until: Option<String>,
     /// The limits that take its excess on any route.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overflows_to: Vec<String>,

@@ -91,7 +91,10 @@ pub struct LimitRow {
     #[serde(flatten, with = "large::burst")]
     #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub burst: Option<u64>,
-    /// The longest penalty for a client that retries too early. Null without a penalty.
+    /// The shortest ban of a counter that exceeds the limit. Absent if the limit bans nobody.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub penalty_min_seconds: Option<f64>,
+    /// The longest penalty for a client that retries too early. Null if such retries cause none.
     pub penalty_max_seconds: Option<f64>,
     /// The longest time for which the limit queues a request. Absent if it does not queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]

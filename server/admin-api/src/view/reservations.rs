@@ -64,7 +64,7 @@ pub struct ReservationsReleased {
     pub warnings: Vec<String>,
 }
 
-/// The holds and the debt of a counter.
+/// The holds, the debt and the ban of a counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HoldState {
@@ -80,6 +80,9 @@ pub struct HoldState {
     /// The counted hits beyond the quota, which a settlement or `overdraft` recorded.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub debt: u64,
+    /// Time until the counter's ban ends, rounded up. Absent if it is not banned.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub ban_ends_after_seconds: u64,
 }
 
 pub(super) fn is_zero<T: Default + PartialEq>(number: &T) -> bool {

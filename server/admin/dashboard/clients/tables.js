@@ -33,7 +33,8 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
     return [
       path ? limitLink(path) : row.limit,
       row.shadow && [" ", badge("shadow", "Shadow")],
-      isSpent(row) && [" ", badge("limited", "Used up")],
+      isSpent(row) && [" ", badge("limited", row.banned_until ? "Banned" : "Used up")],
+      row.banned_until && el("small", { class: "line" }, "Until ", time(row.banned_until)),
       row.of && el("small", { class: "line wrap" }, el("bdi", {}, row.of)),
     ];
   };
@@ -49,7 +50,10 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
     note: is_cut && "Some counters are omitted. Search for them on the Counters page.",
     columns: [
       { title: "Limit", cell: name },
-      { title: "Quota", cell: (row) => [allowance(row.number, row), terms(row)] },
+      {
+        title: "Quota",
+        cell: (row) => [allowance(row.number, row), terms(row, namedLimit(limits, row.limit))],
+      },
       { title: "Used", cell: used },
       {
         title: "Remaining",
@@ -71,13 +75,14 @@ export function quotaTable({ limits: rows, is_cut }, limits, onTopUp) {
   });
 }
 
-/** What the plan adds to a quota. @param {Quota} row */
-function terms({ rolled_over, overflows_to, thresholds }) {
+/** What the plan adds to a quota. @param {Quota} row @param {Limit} [limit] */
+function terms({ rolled_over, overflows_to, thresholds }, limit) {
   /** @param {string} it */
   const threshold = (it) => (it.endsWith("%") ? `${it} used` : `${number(Number(it))} left`);
   const all = [
     rolled_over && `Includes ${number(rolled_over)} rolled over`,
     overflows_to && `Then ${overflows_to.join(" or ")}`,
+    limit?.wait_seconds && `Requests wait up to ${limit.wait_seconds} s`,
     thresholds && `Notifies at ${thresholds.map(threshold).join(", ")}`,
   ];
   return all.filter(Boolean).map((text) => el("small", { class: "line wrap" }, String(text)));

@@ -91,6 +91,7 @@ pub(super) fn near(
                     credits: quota.window.is_endless(),
                     held,
                     debt,
+                    ban_ends_after_seconds: limits::ban_seconds(&quota, now, || ledger.bucket(key)),
                 },
                 key: format_key(key),
                 label: Label::printable(&watched.label),

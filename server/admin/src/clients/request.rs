@@ -9,10 +9,7 @@ use tollgate_registry::CLIENT_BYTES_MAX;
 use tollgate_service::snapshot::Authorization;
 
 use crate::error::{ApiError, ApiResult};
-use crate::keys::request::{check_count, numbers, optional, text, texts};
-
-/// The longest name of a label.
-const LABEL_NAME_BYTES_MAX: usize = 63;
+use crate::keys::request::{check_count, label_name, numbers, optional, text, texts};
 
 /// The name, and the change that makes this client of an empty one.
 pub(super) fn split(request: CreateClientRequest) -> ApiResult<(Box<str>, UpdateClientRequest)> {
@@ -100,17 +97,5 @@ fn check_by_client(name: &str, authorization: &Authorization) -> ApiResult<()> {
     Err(ApiError::bad_request(format!(
         "cannot override limit `{}`: expected a limit with `client` in its `by` (available: {names})",
         excerpt(name)
-    )))
-}
-
-/// A label's name heads a column of the export.
-fn label_name(name: String) -> ApiResult<String> {
-    let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-_./".contains(letter);
-    if (1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_valid) {
-        return Ok(name);
-    }
-    Err(ApiError::bad_request(format!(
-        "invalid label `{}`: expected 1 to {LABEL_NAME_BYTES_MAX} letters, digits, `-`, `_`, `.` or `/`",
-        excerpt(&name)
     )))
 }

@@ -35,6 +35,7 @@ pub(crate) fn build(
     let parsed = Label::parse(slot.text);
     let mut debt = 0;
     let mut quota_unknown = false;
+    let mut ban = None;
     let matched = active.with_operation_at(slot.key, slot.text, now.epoch, |operation| {
         let quota = caller.quota(active, operation, slot.quota);
         quota_unknown = slot.quota.source == QuotaSource::UNKNOWN
@@ -44,6 +45,7 @@ pub(crate) fn build(
                 .named_limit_of(operation)
                 .is_some_and(|it| it.is_per_identity() || !it.tiers.is_empty());
         let found = peek(slot.bucket, &quota, now);
+        ban = slot.bucket.ban_left(&quota, now);
         let quota = limits::with_credits(quota, now, || Some(slot.bucket.clone()));
         let row: Option<LimitRow> = operation.limit.map(|limit| {
             let domain = parsed.as_ref().map_or("", |(domain, _)| domain);
@@ -71,6 +73,7 @@ pub(crate) fn build(
         held,
         debt,
         quota_unknown,
+        banned_until: ban.map(|left| time_format::rfc3339(now.epoch.plus(left))),
         reset_after_seconds: resetting.map(|outcome| time_format::seconds(outcome.recovery())),
         fill_percent: percent(slot.fill),
         ..CounterRow::default()

@@ -15,7 +15,7 @@ use tollgate_core::time::Now;
 use tollgate_service::decide::{CallOptions, DecideError};
 use tollgate_service::ledger::{Groups, LedgerView};
 use tollgate_service::snapshot::ActiveConfig;
-use tollgate_telemetry::time_format::seconds;
+use tollgate_telemetry::time_format::{rfc3339, seconds};
 
 use super::quotas::{self, Caller, Owner};
 use super::{CounterHandler, Search, format_entries, label_contains};
@@ -182,6 +182,9 @@ async fn single_usage(
             let held = held(&ledger, operation.key, counters.decider.now());
             let Reading { hits, reset_after_seconds, state } =
                 Reading::new(&active, operation.limit, &quota, found, held);
+            let now = counters.decider.now();
+            let ban =
+                quota.bans().then(|| ledger.bucket(operation.key)?.ban_left(&quota, now)).flatten();
             let window_nanos = if state.concurrent { 0 } else { quota.window.nanos() };
             rows.push(live.unwrap_or_else(|| UsageRow {
                 limit: limit.name.to_string(),
@@ -199,6 +202,7 @@ async fn single_usage(
                 debt: state.debt,
                 shadow: is_shadow || active.responses.modes.shadow,
                 unlimited: quota.is_unlimited(),
+                banned_until: ban.map(|left| rfc3339(now.epoch.plus(left))),
                 rolled_over:
                     quota.rollover.map(|_| quota.limit.saturating_sub(operation.quota.limit)),
                 ..UsageRow::default()
@@ -340,6 +344,7 @@ impl<'a> Selection<'a> {
             debt: row.debt,
             shadow: row.shadow,
             unlimited: limit.unlimited,
+            banned_until: row.banned_until.clone(),
             ..UsageRow::default()
         })
     }

@@ -13,7 +13,7 @@ use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{
     Algorithm, Bound, ColdStartMode, Limit, NAMED_DOMAIN, NAMED_KEY, NamedLimitRef, Node, Options,
-    Quota, Rules, Unit, Window,
+    Penalty, Quota, Rules, Unit, Window,
 };
 use tollgate_core::replica::Totals;
 use tollgate_core::reservation::ReservationId;
@@ -281,7 +281,7 @@ fn quota(rng: &mut Rng) -> Quota {
     Quota {
         algorithm,
         counts_refused: rng.below(2) == 0,
-        penalty_max: (rng.below(4) == 0).then_some(Duration::from_secs(30)),
+        penalty: (rng.below(4) == 0).then_some(Penalty::back_off(Duration::from_secs(30))),
         cold_start: rng.pick([ColdStartMode::Fresh, ColdStartMode::Spent]),
         ..Quota::per_window(limit, window)
     }

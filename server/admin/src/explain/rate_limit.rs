@@ -165,8 +165,10 @@ fn counter(
     let held = ledger.held(operation.key, decider.now());
     let quota =
         limits::with_credits(operation.quota, decider.now(), || ledger.bucket(operation.key));
-    let Reading { hits, reset_after_seconds, state } =
+    let Reading { hits, reset_after_seconds, mut state } =
         Reading::new(&decider.active(), operation.limit, &quota, found, held);
+    state.ban_ends_after_seconds =
+        limits::ban_seconds(&quota, decider.now(), || ledger.bucket(operation.key));
     ExplainedCounter {
         key: format_key(operation.key),
         limit: operation.limit.map(|limit| limits::row_with_quota(domain, limit, &quota)),

@@ -26,7 +26,7 @@ use tollgate_telemetry::time_format;
 
 use super::edge::EdgeRequest;
 use crate::error::{ApiError, ApiResult};
-use crate::limits::{Reading, with_credits};
+use crate::limits::{Reading, ban_seconds, with_credits};
 use crate::{blocks, caller, upstreams, warnings};
 
 pub(crate) async fn explain(decider: &Decider, input: ExplainInput) -> ApiResult<ExplainedRequest> {
@@ -242,8 +242,9 @@ fn met_counter(
     let quota = with_credits(quota, decider.now(), || ledger.bucket(key));
     let named = active.limits.limits().filter(|(domain, _)| **domain.name() == *NAMED_DOMAIN);
     let limit = named.map(|(_, limit)| limit).find(|it| it.name.as_deref() == Some(&*name));
-    let Reading { hits, reset_after_seconds, state } =
+    let Reading { hits, reset_after_seconds, mut state } =
         Reading::new(&active, limit, &quota, &found, held);
+    state.ban_ends_after_seconds = ban_seconds(&quota, decider.now(), || ledger.bucket(key));
     let cost = reports.iter().rfind(|it| it.limit == name).and_then(|it| it.cost.as_ref().ok());
     let needed = hits.saturating_add(cost.copied().unwrap_or(1));
     MetCounter {
@@ -257,6 +258,7 @@ fn met_counter(
         unlimited: quota.is_unlimited(),
         state,
         over_by_holds: is_over
+            && state.ban_ends_after_seconds == 0
             && (needed..needed.saturating_add(state.held)).contains(&quota.burst()),
         overdraft: limit.is_some_and(|limit| limit.overdraft),
     }

@@ -221,7 +221,8 @@ pub(crate) fn numbers(
 }
 
 /// A key's label replaces its client's of the same name, so both have the same names.
-fn label_name(name: String) -> ApiResult<String> {
+/// The name of a client's label heads a column of the export.
+pub(crate) fn label_name(name: String) -> ApiResult<String> {
     let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-_./".contains(letter);
     if (1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_valid) {
         return Ok(name);

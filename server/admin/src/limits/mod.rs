@@ -11,7 +11,9 @@ use tollgate_reload::{ServerState, StatusSnapshot};
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
 
-pub(crate) use self::reading::{Reading, debt, has_response_cost, overflows_to, with_credits};
+pub(crate) use self::reading::{
+    Reading, ban_seconds, debt, has_response_cost, overflows_to, with_credits,
+};
 use crate::warnings;
 
 /// The limits that a query selects, with a warning for each name that refers to nothing.
@@ -62,7 +64,8 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         metered: quota.is_some_and(|quota| quota.is_metered),
         unit: windowed.and_then(|quota| Some(quota.window.whole_unit()?.name().to_lowercase())),
         burst: quota.map(|quota| quota.burst()),
-        penalty_max_seconds: quota.and_then(|quota| quota.penalty_max).map(time_format::seconds),
+        penalty_min_seconds: quota.and_then(|it| it.penalty?.min()).map(time_format::seconds),
+        penalty_max_seconds: quota.and_then(|it| it.penalty?.max()).map(time_format::seconds),
         wait_seconds: (!limit.wait.is_zero()).then(|| time_format::seconds(limit.wait)),
         overdraft: limit.overdraft,
         shadow: limit.shadow,

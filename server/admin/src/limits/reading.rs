@@ -33,10 +33,11 @@ impl Reading {
             return Self { hits: 0, reset_after_seconds: 0.0, state };
         }
         let debt = debt(active, limit, quota, found.before);
+        let credits = quota.window.is_endless();
         Self {
             hits: found.before,
             reset_after_seconds: time_format::seconds(found.recovery()),
-            state: HoldState { concurrent: false, credits: quota.window.is_endless(), held, debt },
+            state: HoldState { credits, held, debt, ..HoldState::default() },
         }
     }
 }
@@ -50,6 +51,12 @@ pub(crate) fn with_credits(
     let Some(mut bucket) = quota.has_balance().then(bucket).flatten() else { return quota };
     bucket.charge(&quota, Charge::Hits(0), now);
     bucket.account().map_or(quota, |it| Quota { limit: it.quota_for(quota.limit), ..quota })
+}
+
+/// The seconds until the counter's ban ends, rounded up; zero without a ban.
+pub(crate) fn ban_seconds(quota: &Quota, now: Now, bucket: impl FnOnce() -> Option<Bucket>) -> u64 {
+    let left = quota.bans().then(bucket).flatten().and_then(|it| it.ban_left(quota, now));
+    left.map_or(0, |left| left.as_secs() + u64::from(left.subsec_nanos() > 0))
 }
 
 /// The part of `hits` that is debt.

@@ -1,7 +1,7 @@
 //! Names the limits that a cluster of a lower feature level cannot apply as configured.
 
 use tollgate_auth::Tier;
-use tollgate_core::limit::{Bound, SMALL_MAX};
+use tollgate_core::limit::{Bound, Limit, SMALL_MAX};
 use tollgate_service::snapshot::ActiveConfig;
 
 /// Below feature level 10: one message for each effect, with the first limit that suffers it.
@@ -54,7 +54,7 @@ pub(super) fn below_21(active: &ActiveConfig) -> Option<String> {
         (&active.authorization.table.routes, &active.authorization.authorizer);
     let mut of_routes = routes.iter().flat_map(|(_, route)| authorizer.limits(&route.id));
     let paired = || Some((&*of_routes.find(|it| it.overflow.is_paired())?.name, "else"));
-    let (name, key) = own.next().or_else(paired)?;
+    let Some((name, key)) = own.next().or_else(paired) else { return without_bans(active) };
     Some(format!(
         "limit `{name}` returns 503, because `{key}` needs feature level 21; upgrade all members, \
          and remove `cluster.max_feature_level`"
@@ -76,5 +76,17 @@ pub(super) fn below_11(active: &ActiveConfig) -> Option<String> {
     };
     Some(format!(
         "{effect} feature level 11; upgrade all members, and remove `cluster.max_feature_level`"
+    ))
+}
+
+/// Below feature level 21: the effect on limits that ban.
+fn without_bans(active: &ActiveConfig) -> Option<String> {
+    let bans = |limit: &&Limit| matches!(limit.bound, Bound::Limited(quota) if quota.bans());
+    let limit = active.limits.limits().map(|(_, it)| it).filter(bans).min_by_key(|it| it.shadow)?;
+    let effect = if limit.shadow { "records no bans" } else { "returns 503" };
+    Some(format!(
+        "limit `{}` {effect}, because `penalty.min` needs feature level 21; upgrade all members, \
+         and remove `cluster.max_feature_level`",
+        limit.name.as_deref().unwrap_or(&limit.path)
     ))
 }

@@ -128,8 +128,8 @@ impl LocalNode {
                 )
                 .chain(
                     (self.registry.level() < tollgate_raft::meta::LEVEL_OF_PLANS)
-                        .then(|| feature_level::below_21(&self.decider.snapshot()))
-                        .flatten(),
+                        .then(|| self.decider.snapshot())
+                        .and_then(|it| feature_level::below_21(&it)),
                 )
                 .chain(unsupported.into_iter().flatten())
                 .collect();
@@ -196,7 +196,7 @@ impl LocalNode {
             .named
             .iter()
             .filter(|_| self.registry.level() < tollgate_raft::meta::LEVEL_OF_BLOCKS);
-        let name = &limits.find(|limit| !limit.wait.is_zero())?.name;
+        let name = &limits.find(|limit| limit.books_hits())?.name;
         Some(format!(
             "limit `{name}` denies requests instead of queueing them, because `wait` needs feature \
              level 9; upgrade all members, and remove `cluster.max_feature_level`"

@@ -30,6 +30,7 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
         ">REMAINING",
         ">RESET",
         "~>USED",
+        if any(|row| row.banned_until.is_some()) { "BANNED UNTIL" } else { "" },
     ]);
     for row in &page.counters {
         let limit = row.limit.as_ref();
@@ -62,6 +63,7 @@ pub(super) fn list(page: &Counters, style: &Style) -> String {
             Cell::toned(cell(remaining(row)), over),
             cell(row.reset_after_seconds.map(countdown)).into(),
             Cell::toned(format!("{}%", used_percent(row)), over),
+            Cell::toned(cell(row.banned_until.clone()), over),
         ]);
     }
     let mut text = table.text(style, "No matching counters");
@@ -89,6 +91,10 @@ pub(super) fn show(row: &CounterRow, style: &Style) -> String {
     }
     if row.shadow {
         line("", "shadow mode: requests over the limit are allowed".to_owned());
+    }
+    if let Some(until) = &row.banned_until {
+        line("banned", style.tone(Tone::Bad, format!("until {}", sanitize(until))));
+        line("", format!("to lift the ban, run `tollgate counters reset {key}`"));
     }
     line("used", format!("{}%", used_percent(row)));
     if is_concurrent(row) {
@@ -143,6 +149,10 @@ pub(super) fn reset_text(Reset { reset, dry_run, released, .. }: &Reset, style: 
         }
         _ => format!("{verb} {label}: {before} -> 0 hits\n"),
     };
+    if let Some(until) = &reset.banned_until {
+        let verb = if *dry_run { "Would lift" } else { "Lifted" };
+        text.push_str(&format!("{verb} its ban, which was to end at {}\n", sanitize(until)));
+    }
     if !released.is_empty() {
         text.push_str(&reservations::released_text(released, *dry_run, style));
     }
@@ -226,6 +236,17 @@ mod tests {
             used_percent(&CounterRow { hits: Some(1), held: 2, leased: 4, limit, ..row() }),
             70
         );
+    }
+
+    #[test]
+    fn ban_is_shown_with_its_end() {
+        let (until, style) = ("2027-01-04T13:00:00Z", &Style::default());
+        let banned = CounterRow { banned_until: Some(until.to_owned()), ..row() };
+        let page = Counters { counters: vec![banned.clone()], ..Counters::default() };
+        let reset = Reset { reset: banned.clone(), ..Reset::default() };
+        for text in [show(&banned, style), list(&page, style), reset_text(&reset, style)] {
+            assert!(text.contains(until), "{text}");
+        }
     }
 
     #[test]

@@ -57,10 +57,14 @@ pub(crate) fn limit_quota(hits: u64, limit: &LimitRow) -> String {
     }
 }
 
-/// ", 100 held, 20 in debt", without the parts that are zero.
+/// ", 100 held, 20 in debt, banned for 59m", without the parts that are zero.
 pub(crate) fn held_and_debt(state: HoldState) -> String {
     let part = |hits: u64, word| if hits > 0 { format!(", {hits} {word}") } else { String::new() };
-    part(state.held, "held") + &part(state.debt, "in debt")
+    let ban = match state.ban_ends_after_seconds {
+        0 => String::new(),
+        seconds => format!(", banned for {}", countdown(seconds as f64)),
+    };
+    part(state.held, "held") + &part(state.debt, "in debt") + &ban
 }
 
 #[cfg(test)]

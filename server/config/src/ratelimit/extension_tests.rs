@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
-    self, Algorithm, Bound, ColdStartMode, HeaderStyle, Limit, OnUnavailable, Quota, Unit, Window,
+    self, Algorithm, Bound, ColdStartMode, HeaderStyle, Limit, OnUnavailable, Penalty, Quota, Unit,
+    Window,
 };
 use tollgate_core::metadata::Map;
 
@@ -64,7 +65,10 @@ fn limit_accepts_algorithm_window_and_penalty() {
     let once = quota("unit: minute, unit_multiplier: 1, requests_per_unit: 60");
     assert_eq!(once, minute);
     let penalty = quota("unit: minute, requests_per_unit: 60, penalty: {max: 5m}");
-    assert_eq!(penalty, Quota { penalty_max: Some(Duration::from_secs(300)), ..minute });
+    assert_eq!(
+        penalty,
+        Quota { penalty: Some(Penalty::back_off(Duration::from_secs(300))), ..minute }
+    );
     let spent = quota("unit: minute, requests_per_unit: 60, cold_start: spent");
     assert_eq!(spent, Quota { cold_start: ColdStartMode::Spent, ..minute });
     assert_eq!(quota("unit: minute, requests_per_unit: 60, cold_start: fresh"), minute);

@@ -194,7 +194,7 @@ impl FileParser<'_> {
             window,
             algorithm: algorithm.ok().map(|given| given.unwrap_or(RawAlgorithm::FixedWindow)),
             burst,
-            penalty_max: penalty.map(|penalty| penalty.max.0),
+            penalty,
             cold_start: cold_start.map(Into::into).unwrap_or_default(),
         };
         numbers.quota(|part, message| match part {
@@ -205,9 +205,9 @@ impl FileParser<'_> {
                 self.report_entry(node, key_path, given.unwrap_or("unit"), message);
             }
             QuotaField::Burst => self.report_entry(node, key_path, "burst", message),
-            QuotaField::Penalty => {
+            QuotaField::Penalty(key) => {
                 let (at, below) = (key_path.key("penalty"), node.non_null_entry("penalty"));
-                self.report_entry(below.map_or(node, |(_, node)| node), &at, "max", message);
+                self.report_entry(below.map_or(node, |(_, node)| node), &at, key, message);
             }
         })
     }

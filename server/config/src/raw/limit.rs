@@ -115,10 +115,10 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", range(min = 1, max = tollgate_core::descriptor::HITS_MAX)))]
     pub(crate) burst: Option<u64>,
-    /// Makes clients that retry before `Retry-After` wait longer each time. Default: none.
+    /// Bans clients that exceed the limit, or makes those that retry before `Retry-After` wait
+    /// longer each time. Needs `min` or `max`. Default: none.
     ///
-    /// Each early hit is denied and doubles the wait. Each window without a hit undoes one
-    /// doubling. Peeks, refunds and hits decided from leases cause no penalty.
+    /// Peeks, refunds and hits decided from leases cause no penalty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawPenalty"))]
     pub(crate) penalty: Option<RawPenalty>,
@@ -166,10 +166,13 @@ pub(crate) struct RawLimit {
     /// {ALLOW_FROM_MAX} entries.
     #[serde(default)]
     pub(crate) exempt: Vec<String>,
-    /// Longest time for which a token bucket queues a request instead of denying it. Default: none.
+    /// Longest time for which a token bucket or a concurrency limit queues a request instead of
+    /// denying it. Default: none.
     ///
-    /// The edge, Envoy and callers of the decision API that set `max_wait` queue. It needs
-    /// `mode: exact`, and in a cluster feature level 9. See `docs/limits.md#queue-requests`.
+    /// For a token bucket, the edge, Envoy and callers of the decision API that set `max_wait`
+    /// queue. It needs `mode: exact`, and in a cluster feature level 9. See
+    /// `docs/limits.md#queue-requests`. A concurrency limit queues the requests of routes, for at
+    /// most 30s. See `docs/concurrency.md#wait-for-a-slot`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<Millis<1, MINUTE>>,
     /// HTTP status with which routes deny a request that is over the limit: 402, 429 or 503.
@@ -319,11 +322,25 @@ pub(crate) enum RawAlgorithm {
     TokenBucket,
 }
 
-/// A growing wait for clients that retry too early.
+/// A ban, or a growing wait for clients that retry too early.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+#[cfg_attr(test, schemars(extend("minProperties" = 1)))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawPenalty {
-    /// Longest wait that a penalty can impose. Required. Range: 1s to 365d.
-    pub(crate) max: HumanDuration,
+    /// Shortest time for which a counter is banned once it exceeds the limit. Default: none. Range:
+    /// 1s to 365d.
+    ///
+    /// A ban has whole seconds. It needs `mode: exact`, and in a cluster feature level 21. See
+    /// `docs/limits.md#bans`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "HumanDuration"))]
+    pub(crate) min: Option<HumanDuration>,
+    /// Longest wait that early hits can cause. Default: none. Range: 1s to 365d.
+    ///
+    /// Each early hit is denied and doubles the wait or the ban. Without `min`, each window without
+    /// a hit undoes one doubling.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "HumanDuration"))]
+    pub(crate) max: Option<HumanDuration>,
 }

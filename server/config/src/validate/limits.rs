@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tollgate_auth::Aliases;
 use tollgate_core::limit::{Mode, Quota, Rules};
+use tollgate_raft::meta::LEVEL_OF_PLANS;
 
 use super::{Field, Inputs, long_term, plans};
 use crate::named_limits::{self, LimitOptions};
@@ -16,6 +17,9 @@ use crate::report::excerpt;
 
 /// Bytes of a limit's name: it is repeated in paths, statistics and every request.
 const LIMIT_NAME_BYTES_MAX: usize = 64;
+
+/// A request waits for a slot within its call to a node, and a node ends a call after 40 seconds.
+const SLOT_WAIT_MAX: Duration = Duration::from_secs(30);
 
 pub(super) fn validate(
     root: &Field<'_>,
@@ -53,6 +57,9 @@ pub(super) fn validate(
         if limit.overdraft && options.mode != Mode::Exact {
             field.key("overdraft").reject(LEASED_OVERDRAFT, "remove `mode` or `overdraft`");
         }
+        if quota.bans() {
+            check_ban(&field, limit, raw);
+        }
         if let Some(message) = options.mode.conflict(&quota) {
             field.key("mode").error(message);
         }
@@ -68,12 +75,35 @@ pub(super) fn validate(
     rules
 }
 
+/// Refuses the settings under which a limit cannot ban.
+fn check_ban(field: &Field<'_>, raw: &RawLimit, config: &RawConfig) {
+    if raw.wait.is_some() {
+        field.key("wait").reject(
+            "`penalty.min` and `wait` cannot be used together, because a full queue would ban clients",
+            "remove `wait`, or move the ban to a second limit and list both on the route",
+        );
+    }
+    let level = config.cluster.max_feature_level.unchecked;
+    if (1..LEVEL_OF_PLANS.into()).contains(&level) && !config.cluster.members.is_empty() {
+        let message = format!("`penalty.min` needs feature level {LEVEL_OF_PLANS}");
+        field.key("penalty").key("min").reject(message, "remove `cluster.max_feature_level`");
+    }
+}
+
 /// The longest delay; zero if the limit does not queue.
 fn wait(field: &Field<'_>, raw: &RawLimit, quota: &Quota) -> Duration {
     let Some(written) = raw.wait else { return Duration::ZERO };
     let wait = field.duration(written);
+    if quota.is_concurrent() {
+        if wait > SLOT_WAIT_MAX && !field.has_errors() {
+            let found = HumanDuration(wait);
+            field.error(format!("a concurrency limit's `wait` must be at most 30s, found {found}"));
+        }
+        return wait;
+    }
     if quota.algorithm.burst().is_none() {
-        field.reject("`wait` requires a token bucket", "write the limit as `rate: 10/s`");
+        let message = "`wait` requires a token bucket or `concurrent`";
+        field.reject(message, "write the limit as `rate: 10/s`");
     } else if raw.mode.is_some_and(|mode| mode != RawMode::Exact) {
         field.reject("`wait` requires `mode: exact`", "remove `mode` or `wait`");
     } else if quota.limit > 0
@@ -155,7 +185,7 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
         window: Some(window),
         algorithm,
         burst: raw.burst,
-        penalty_max: raw.penalty.map(|penalty| penalty.max.0),
+        penalty: raw.penalty,
         cold_start: raw.initial_state.map(Into::into).unwrap_or_default(),
     };
     let (number_key, window_key) =
@@ -166,7 +196,7 @@ fn quota(limit: &Field<'_>, raw: &RawLimit) -> Option<Quota> {
             QuotaField::Limit => limit.key(number_key),
             QuotaField::Window => limit.key(window_key),
             QuotaField::Burst => limit.key("burst"),
-            QuotaField::Penalty => penalty.key("max"),
+            QuotaField::Penalty(key) => penalty.key(key),
         };
         field.error(message);
     })?;
@@ -186,7 +216,6 @@ fn concurrency(limit: &Field<'_>, raw: &RawLimit, slots: u32) -> Option<Quota> {
         ("burst", raw.burst.is_some()),
         ("penalty", raw.penalty.is_some()),
         ("initial_state", raw.initial_state.is_some()),
-        ("wait", raw.wait.is_some()),
         ("overdraft", raw.overdraft),
         ("metered", raw.metered),
         ("mode", raw.mode.is_some_and(|mode| mode != RawMode::Exact)),

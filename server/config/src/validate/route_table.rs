@@ -113,12 +113,14 @@ fn admission(
     edge: &RawEdgeListener,
 ) -> Option<Box<Admission>> {
     let costs = || limits.iter().filter_map(RouteLimit::response_cost);
+    let slot_waits = limits.iter().filter(|it| it.waits_for_slots()).map(|it| it.wait);
     let admission = Admission {
         holds: limits.iter().any(|limit| limit.hold.is_some()),
         refunds,
         response: costs().next().map(|_| Arc::new(ResponseCost::selection(costs()))),
         body,
-        queues: limits.iter().any(|limit| !limit.wait.is_zero()),
+        queues: limits.iter().any(RouteLimit::books_hits),
+        slot_wait: slot_waits.max().unwrap_or_default(),
         is_logged: !edge.access_log.is_empty()
             && !limits.iter().chain(before_auth).all(RouteLimit::is_plain),
     };

@@ -8,7 +8,7 @@ use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Entry;
 use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;
 use tollgate_core::limit::{
-    Algorithm, Bound, ColdStartMode, HeaderStyle, Limit, OnUnavailable, Quota, Unit,
+    Algorithm, Bound, ColdStartMode, HeaderStyle, Limit, OnUnavailable, Penalty, Quota, Unit,
 };
 use tollgate_listen::drain::ConnectionAge;
 use tollgate_proto::ratelimit::HeaderNames;
@@ -208,7 +208,7 @@ fn default_algorithm_follows_the_syntax() {
 #[test]
 fn a_penalty_is_the_longest_wait() {
     let quota = quota("{rate: 1/s, penalty: {max: 5m}}");
-    assert_eq!(quota.penalty_max, Some(std::time::Duration::from_secs(300)));
+    assert_eq!(quota.penalty, Some(Penalty::back_off(std::time::Duration::from_secs(300))));
 }
 
 /// Files, each with its one error.

@@ -28,7 +28,7 @@ use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest};
+use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest, Shortage};
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::ledger::leases::LeaseRequest;
 use crate::route_sync::limits_for_agent;
@@ -117,7 +117,9 @@ async fn decide(
     let descriptors = &descriptors(wire, &entries).ok_or_else(malformed)?;
     let request = CoreRequest { domain, descriptors, hits_addend: message.hits_addend.into() };
     let deadline = Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
-    let source = Some(CallSource { api: Api::Decision, parent: None });
+    // The poll of a waiting request is no decision.
+    let source =
+        (!message.waits_for_slots).then_some(CallSource { api: Api::Decision, parent: None });
     let authorization = match message.caller_authorization.as_deref() {
         None => own.cloned(),
         Some([]) => None,
@@ -141,6 +143,7 @@ async fn decide(
         decision: message.decision.and_then(tag_codec::from_message),
         bill: message.bill.map(TryInto::try_into).transpose().map_err(|_| malformed())?,
         has_local_share: message.has_local_share,
+        waits_for_slots: message.waits_for_slots,
         tier: message.tier.as_deref().map(Arc::from),
         ..CallOptions::default()
     };
@@ -166,6 +169,8 @@ async fn decide(
         Ok(DecideResponse {
             leader: first.and_then(|first| decider.ledger().leader_of(first)).unwrap_or(0),
             hold: id.map(Into::into),
+            lacks_slots: checked.shortage.is_some(),
+            is_replay: checked.shortage == Some(Shortage::Replayed),
             receipt: receipt.and_then(|it| decider.seal(it?)).map(Into::into),
             ..DecideResponse::new(&checked.decision, checked.now)
         })

@@ -27,6 +27,12 @@ pub const BILL_KEY: &str = "tollgate.bill";
 /// Present if the edge can queue the request. The delay is returned as [`DELAY_METADATA`].
 pub const MAY_WAIT_KEY: &str = "tollgate.may_wait";
 
+/// The milliseconds for which a standalone edge lets the request wait for slots.
+pub const SLOT_WAIT_KEY: &str = "tollgate.slot_wait_ms";
+
+/// The timeout of a call that has no deadline, in milliseconds. It bounds only the wait for slots.
+pub const TIMEOUT_KEY: &str = "tollgate.timeout_ms";
+
 /// Present if the proxy redeems [`RECEIPT_METADATA`] for a request that reaches no upstream.
 pub const REFUNDS_KEY: &str = "tollgate.refunds";
 

@@ -90,6 +90,9 @@ impl<'a> RequestLimits<'a> {
             self.charge_anonymous(&authorization.failed, Step::FailedPeek, &mut failed).await;
             // These limits do not pace a client that authenticates, so only a denial shows them.
             if failed.denied.is_some() {
+                if self.bans_failures() {
+                    out_of_line(|| self.ban_failures(&mut failed)).await;
+                }
                 *result = failed;
             } else if failed.tightest.is_some_and(|it| it.outcome.retry_after.is_some()) {
                 result.add_tightest(failed.tightest);
@@ -167,7 +170,7 @@ impl<'a> RequestLimits<'a> {
         self.charge(LimitUse { limits: &limits, ..all }, all.limits, result).await;
     }
 
-    async fn charge_anonymous(
+    pub(super) async fn charge_anonymous(
         &self,
         limits: &'a [RouteLimit],
         step: Step,
@@ -195,12 +198,11 @@ impl<'a> RequestLimits<'a> {
         let entries = matched.entries();
         let descriptors = matched.descriptors(&entries, identity, is_peek);
         let applied = || matched.applied.iter().map(|applied| applied.limit);
-        let queues = step == Step::Route && applied().any(|limit| !limit.wait.is_zero());
+        let queues = step == Step::Route && applied().any(RouteLimit::books_hits);
         let may_wait = queues && self.request.context_value(MAY_WAIT_KEY).is_some();
         let place = if queues && !may_wait { self.enter_queue() } else { None };
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
-        let mut options = self.options(step, identity, may_wait, place.as_deref());
-        options.overflowing = matched.overflowing;
+        let mut options = self.options(step, identity, &matched, may_wait, place.as_deref());
         let bill = self.open_bill(step, &matched, &mut options);
         let wants_receipt = options.wants_receipt;
         let Self { decider, active, .. } = *self;
@@ -210,7 +212,11 @@ impl<'a> RequestLimits<'a> {
             None => {
                 let hold =
                     HoldRequest { id: self.asker.hold(self.request), descriptors: matched.held };
-                let admitted = out_of_line(|| decider.admit(active, &request, hold, options)).await;
+                let admitted = if applied().any(RouteLimit::waits_for_slots) {
+                    out_of_line(|| self.admit_in_turn(&request, hold, options)).await
+                } else {
+                    out_of_line(|| decider.admit(active, &request, hold, options)).await
+                };
                 admitted.map(|(checked, id)| {
                     result.ticket = id.map(|id| matched.ticket(id, &input));
                     checked
@@ -283,7 +289,10 @@ impl<'a> RequestLimits<'a> {
     /// Denies the request if a limit on failed authentications is exhausted.
     fn judge_peek(&self, checked: &mut CheckResult<'_>) {
         checked.decision.deny_if_exhausted(self.active.responses.modes);
-        if checked.decision.overall == Code::OverLimit && self.preview.is_none() {
+        if checked.decision.overall == Code::OverLimit
+            && self.preview.is_none()
+            && !self.bans_failures()
+        {
             self.decider.reporter.count_denied_peek(checked, self.active);
         }
     }
@@ -329,6 +338,7 @@ impl<'a> RequestLimits<'a> {
         &self,
         step: Step,
         identity: &Identity,
+        matched: &MatchedLimits<'_>,
         may_wait: bool,
         place: Option<&Place>,
     ) -> CallOptions {
@@ -343,6 +353,7 @@ impl<'a> RequestLimits<'a> {
                 place.map_or(Duration::ZERO, |it| it.wait_max)
             },
             wants_receipt,
+            overflowing: matched.overflowing,
             decision: self.asker.tag(step, self.request),
             tier: identity.tier.as_deref().filter(|_| self.active.has_long_term).map(Arc::from),
             ..CallOptions::default()

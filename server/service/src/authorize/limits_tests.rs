@@ -95,6 +95,31 @@ fn failed_limits_deny_like_other_limits() {
 }
 
 #[test]
+fn failed_limits_start_their_bans() {
+    for algorithm in ["fixed_window", "sliding_window", "token_bucket"] {
+        let limit = format!("{{rate: 2/h, algorithm: {algorithm}, penalty: {{min: 1d}}}}");
+        let node = Node::new(
+            &format!("authorization: {{failed_limits: [f]}}\nlimits: {{f: {limit}}}"),
+            "",
+        );
+        assert_eq!(node.statuses("/jwt", 2), [401, 401], "{algorithm}");
+        assert_eq!(node.get("/jwt").number(names::RETRY_AFTER), Some(86_400), "{algorithm}");
+        node.clock.advance(Duration::from_secs(86_000));
+        assert_eq!(node.get("/open").number(names::RETRY_AFTER), Some(400), "{algorithm}");
+        let stats = node.authorize.decider.statistics().limits.all();
+        assert_eq!(stats.iter().map(|limit| limit.counters.read().over).sum::<u64>(), 2);
+        node.clock.advance(Duration::from_secs(400));
+        assert_eq!(node.statuses("/jwt", 3), [401, 401, 429], "{algorithm}");
+    }
+}
+
+#[test]
+fn shadow_ban_denies_nobody() {
+    let node = Node::new("limits: {a: {rate: 1/h, shadow: true, penalty: {min: 1d}}}", "a");
+    assert_eq!(node.statuses("/open", 3), [200; 3]);
+}
+
+#[test]
 fn quota_mode_leaves_routes_alone() {
     let limits = "ratelimit: {quota_mode: true}\nlimits: {a: {rate: 2/h}, b: {rate: 9/h}}";
     assert_eq!(Node::new(limits, "a, b").statuses("/open", 3), [200, 200, 429]);

@@ -14,6 +14,7 @@ mod decision_log;
 mod envoy;
 mod envoy_body;
 mod error_format;
+mod failure_bans;
 mod file_revocations;
 mod forward_auth;
 mod limit_result;
@@ -31,6 +32,8 @@ mod recheck;
 mod result;
 mod route_version;
 mod shared_state;
+#[cfg(test)]
+mod slot_wait_tests;
 mod step;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "a test fixture")]
@@ -55,7 +58,7 @@ pub use self::build::authorization;
 pub use self::context_keys::{
     BILL_KEY, DECISION_KEY, DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA,
     LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, REFUNDS_KEY,
-    ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY,
+    ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY, SLOT_WAIT_KEY, TIMEOUT_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, encode_grpc_message, identity_values};

@@ -115,7 +115,8 @@ impl PreviewLog {
         let request = Request { domain: NAMED_DOMAIN, descriptors, hits_addend: 1 };
         let PreviewResult { plan, current, decision } =
             decider.preview(active, &request, options).await?;
-        Ok(CheckResult { plan, decision, outcomes: current, now: decider.now(), receipt: None })
+        let now = decider.now();
+        Ok(CheckResult { plan, decision, outcomes: current, now, receipt: None, shortage: None })
     }
 
     /// Records the counters of a preview; of a peek, only those that are exhausted.

@@ -51,8 +51,7 @@ impl Queue {
 
     /// Taken before the decision, because a booked hit cannot be turned into a denial.
     pub(super) fn enter(&self, deadline: Option<Monotonic>, now: Monotonic) -> Option<Box<Place>> {
-        let left = deadline.map_or(Duration::MAX, |deadline| deadline.since(now));
-        let wait_max = left.checked_sub(MARGIN_MIN.max(left / 10))?;
+        let wait_max = time_to_wait(deadline.map_or(Duration::MAX, |it| it.since(now)))?;
         let permit = Arc::clone(&self.places).try_acquire_owned().ok()?;
         Some(Box::new(Place { _permit: permit, wait_max, bill: None }))
     }
@@ -75,6 +74,11 @@ impl Queue {
         }
         true
     }
+}
+
+/// The part of a call's remaining time that its request may wait; `None` if the call is too short.
+pub(super) fn time_to_wait(left: Duration) -> Option<Duration> {
+    left.checked_sub(MARGIN_MIN.max(left / 10))
 }
 
 impl Drop for HoldGuard<'_> {

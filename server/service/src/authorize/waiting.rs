@@ -1,14 +1,46 @@
-//! Takes a request through its [queue](super::queue), between its charge and its verdict.
+//! Takes a request through its [queue](super::queue), between its charge and its verdict, and bounds
+//! its wait for slots by its caller's patience.
+
+use std::time::Duration;
 
 use tollgate_auth::{Denial, EDGE_KEY, reasons};
+use tollgate_core::descriptor::Request;
+use tollgate_core::key::ReservationId;
 
+use super::context_keys::{SLOT_WAIT_KEY, TIMEOUT_KEY};
 use super::limit_result::{LimitDenial, LimitResult};
 use super::limits::RequestLimits;
-use super::queue::Place;
+use super::queue::{Place, time_to_wait};
 use crate::backlog::BillGuard;
-use crate::decide::{CheckResult, DecideError};
+use crate::decide::{CallOptions, CheckResult, DecideError, HoldRequest};
 
-impl RequestLimits<'_> {
+impl<'a> RequestLimits<'a> {
+    /// Admits a request of which a concurrency limit has a `wait`.
+    pub(super) async fn admit_in_turn<'r>(
+        &self,
+        request: &Request<'r>,
+        hold: HoldRequest,
+        options: CallOptions,
+    ) -> Result<(CheckResult<'r>, Option<ReservationId>), DecideError>
+    where
+        'a: 'r,
+    {
+        let time = |key| {
+            let millis = self.request.context_value(key)?;
+            Some(Duration::from_millis(millis.parse().unwrap_or(0)))
+        };
+        let offered = match time(SLOT_WAIT_KEY) {
+            Some(offered) => offered,
+            // That edge would take a wait for this node's failure.
+            None if self.request.context_value(EDGE_KEY).is_some() => Duration::ZERO,
+            None => Duration::MAX,
+        };
+        let now = self.decider.clock().monotonic();
+        let left = self.deadline.map(|deadline| deadline.since(now)).or_else(|| time(TIMEOUT_KEY));
+        let wait_max = offered.min(time_to_wait(left.unwrap_or(Duration::MAX)).unwrap_or_default());
+        self.decider.admit_in_turn(self.active, request, hold, options, wait_max).await
+    }
+
     /// `None` for a standalone edge, which has a queue of its own.
     #[cold]
     pub(super) fn enter_queue(&self) -> Option<Box<Place>> {

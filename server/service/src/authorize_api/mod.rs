@@ -25,7 +25,7 @@ use tollgate_runtime::boxed::out_of_line;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::trace::Tracer;
 
-use crate::authorize::{AuthzResult, AuthzService};
+use crate::authorize::{AuthzResult, AuthzService, TIMEOUT_KEY};
 use crate::call_info::CallInfo;
 use crate::decide::{DecideError, Decider};
 use crate::decision_api::{DecisionApi, DecisionApiError};
@@ -48,12 +48,14 @@ pub struct AuthorizeApi {
 #[derive(Clone, Copy)]
 pub(crate) struct Caller<'a> {
     token: &'a [u8],
+    /// The milliseconds after which a caller over HTTP gives up.
+    timeout: Option<&'a str>,
 }
 
 impl<'a> Caller<'a> {
     /// The sender of these headers, whose permission has been checked.
     pub(crate) fn permitted(headers: &'a HeaderMap) -> Self {
-        Self { token: Gate::token(headers).map_or(&[], HeaderValue::as_bytes) }
+        Self { token: Gate::token(headers).map_or(&[], HeaderValue::as_bytes), timeout: None }
     }
 }
 
@@ -108,6 +110,7 @@ impl AuthorizeApi {
             request::parse(message, &values, &active.authorization).inspect_err(invalid)?;
         let body = request::read_body(message, &request, &active.authorization);
         request.context.extend(body.entries());
+        request.context.extend(caller.timeout.map(|millis| (TIMEOUT_KEY, millis)));
         let ids = attempt::ids(message, caller).inspect_err(invalid)?;
         if let Some(ids) = &ids
             && (active.has_long_term && !self.decider.refunds_once()

@@ -11,7 +11,7 @@ use tollgate_core::key::ReservationId;
 use tollgate_core::plan::{Item, Operation, Plan};
 use tollgate_core::time::Monotonic;
 
-use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider};
+use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, Shortage};
 use crate::ledger::LedgerError::{self, Rejected, Unsupported};
 use crate::ledger::leases::add_slices_to_remaining;
 use crate::ledger::{LedgerReply, uncounted};
@@ -75,10 +75,13 @@ impl Decider {
                     add_slices_to_remaining(&plan, &mut outcomes, |key| {
                         self.ledger.own().held(key, at)
                     });
-                    let charged = ChargeResult {
+                    let mut charged = ChargeResult {
                         is_replay,
                         ..ChargeResult::new(&plan, active, outcomes, at)
                     };
+                    if charged.decision.overall != Code::Ok {
+                        charged.shortage = Shortage::find(&plan, &charged, options.waits_for_slots);
+                    }
                     (charged, is_held.then_some(id))
                 }
                 Ok(_) => return Err(DecideError::Internal),
@@ -97,8 +100,9 @@ impl Decider {
             !operation.quota.is_concurrent() && index.is_some_and(|at| hold.includes(&plan, at))
         };
         let is_allowed = charged.decision.overall == Code::Ok;
+        let is_counted = !charged.is_replay && charged.shortage.is_none();
         self.reporter.count_matching(&plan, &charged, active, |operation, outcome| {
-            !charged.is_replay && (outcome.over || is_allowed && !is_estimate(operation))
+            is_counted && (outcome.over || is_allowed && !is_estimate(operation))
         });
         Ok((charged.with_plan(plan), id))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_config::ResponseOptions;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
-use tollgate_core::limit::{Algorithm, Bound, Limit, Node, Options, Quota, Rules, Unit};
+use tollgate_core::limit::{Algorithm, Bound, Limit, Node, Options, Penalty, Quota, Rules, Unit};
 use tollgate_core::time::{ManualClock, NANOS_PER_SECOND, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
@@ -82,8 +82,8 @@ fn denied_request_spends_nothing(kind: LedgerKind) {
 }
 
 fn self_blocking_request_gets_no_penalty(kind: LedgerKind) {
-    let penalty_max = Some(Duration::from_secs(7_200));
-    let strict = Quota { penalty_max, ..quota(2, Algorithm::FixedWindow) };
+    let penalty = Some(Penalty::back_off(Duration::from_secs(7_200)));
+    let strict = Quota { penalty, ..quota(2, Algorithm::FixedWindow) };
     let (_, decider) = decider(kind, LARGE, &[("a", strict)]);
     assert_eq!(check(&decider, &["a", "a", "a"]).unwrap().0, Code::OverLimit);
     assert_eq!(check(&decider, &["a", "a"]), Ok((Code::Ok, vec![1, 0])));
@@ -139,8 +139,8 @@ fn a_full_ledger_charges_nothing(kind: LedgerKind) {
 }
 
 fn penalty_persists_without_a_charge(kind: LedgerKind) {
-    let penalty_max = Some(Duration::from_secs(7_200));
-    let strict = Quota { penalty_max, ..quota(1, Algorithm::FixedWindow) };
+    let penalty = Some(Penalty::back_off(Duration::from_secs(7_200)));
+    let strict = Quota { penalty, ..quota(1, Algorithm::FixedWindow) };
     let (clock, decider) = decider(kind, LARGE, &[("a", strict)]);
     assert_eq!(check(&decider, &["a"]).unwrap().0, Code::Ok);
     for _ in 0..8 {

@@ -45,6 +45,8 @@ pub struct CallOptions {
     pub wants_receipt: bool,
     /// One bit for each descriptor whose excess goes to the next one.
     pub overflowing: u32,
+    /// The caller waits for slots, so a call that only finds none is not yet a denial.
+    pub waits_for_slots: bool,
 }
 
 impl CallOptions {

@@ -17,7 +17,7 @@ use tollgate_proto::agent::DecideRequest;
 use tollgate_runtime::boxed::out_of_line;
 
 use super::call_options::names_cost;
-use super::{CallOptions, DecideError, Decider, HoldRequest, permissions};
+use super::{CallOptions, DecideError, Decider, HoldRequest, Shortage, permissions};
 use crate::ledger::leases::add_slices_to_remaining;
 use crate::ledger::{Backend, LedgerReply, LocalLedger, NodeClient};
 use crate::snapshot::ActiveConfig;
@@ -35,6 +35,8 @@ pub struct CheckResult<'a> {
     pub now: Now,
     /// In an agent, the node's receipt for the billed hits.
     pub receipt: Option<Box<str>>,
+    /// Present if an admission may be tried again.
+    pub shortage: Option<Shortage>,
 }
 
 /// The outcomes of the charges and the resulting decision.
@@ -45,6 +47,7 @@ pub(super) struct ChargeResult<'a> {
     /// Replayed from an earlier call with the same idempotency key, which was counted.
     pub(super) is_replay: bool,
     pub(super) receipt: Option<Box<str>>,
+    pub(super) shortage: Option<Shortage>,
 }
 
 impl<'a> ChargeResult<'a> {
@@ -56,7 +59,7 @@ impl<'a> ChargeResult<'a> {
         now: Now,
     ) -> Self {
         let decision = Decision::new(plan, &outcomes, active.responses.modes);
-        Self { outcomes, decision, now, is_replay: false, receipt: None }
+        Self { outcomes, decision, now, is_replay: false, receipt: None, shortage: None }
     }
 
     #[inline]
@@ -67,6 +70,7 @@ impl<'a> ChargeResult<'a> {
             outcomes: self.outcomes,
             now: self.now,
             receipt: self.receipt,
+            shortage: self.shortage,
         }
     }
 }
@@ -265,6 +269,7 @@ impl Decider {
             max_wait: saturating_nanos(options.wait_max),
             may_overdraw: options.may_overdraw,
             wants_receipt: options.wants_receipt,
+            waits_for_slots: options.waits_for_slots,
             bill: options.bill.map(Into::into),
             hold: hold.and_then(|hold| hold.id).map(Into::into),
             held_descriptors: hold.map_or(0, |hold| hold.descriptors),
@@ -279,7 +284,9 @@ impl Decider {
                 let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
                 let read = response.read(|name| names().find(|own| ***own == *name));
                 let (decision, now) = read.ok_or(DecideError::Internal)?;
+                let found = if response.is_replay { Shortage::Replayed } else { Shortage::Found };
                 let charged = ChargeResult {
+                    shortage: response.lacks_slots.then_some(found),
                     outcomes: Vec::new(),
                     decision,
                     now,

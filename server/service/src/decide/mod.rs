@@ -19,6 +19,7 @@ mod refund;
 mod reporter;
 mod reserve;
 mod settle;
+mod slot_wait;
 mod statistics;
 
 use std::sync::Arc;
@@ -52,6 +53,7 @@ use self::reporter::Reporter;
 pub use self::reporter::{CallSource, Tightest};
 pub use self::reserve::{ReserveError, ReserveResult};
 pub use self::settle::{SettleError, Settlement};
+pub use self::slot_wait::Shortage;
 use crate::agent_census::AgentCensus;
 use crate::backlog::Backlog;
 pub use crate::ledger::DecideError;
@@ -60,6 +62,7 @@ use crate::ledger::{
     ReplicatedStore, StoredCounters,
 };
 pub use crate::origin::Origin;
+use crate::slot_queue::{Pace, SlotQueue};
 use crate::snapshot::{ActiveConfig, ConfigStore};
 
 /// Decides requests by the active limits and one ledger.
@@ -73,6 +76,7 @@ pub struct Decider {
     pub(crate) agents: AgentCensus,
     called_nodes: Arc<Nodes>,
     backlog: Arc<Backlog>,
+    slot_queue: SlotQueue,
 }
 
 impl Decider {
@@ -127,7 +131,9 @@ impl Decider {
             let source = move || Settings::of_edge(&config.load().authorization.table);
             Arc::new(Nodes::new(source, Arc::clone(&ledger.clock)))
         };
+        let pace = if ledger.local().is_some() { Pace::LOCAL } else { Pace::REMOTE };
         Self {
+            slot_queue: SlotQueue::new(pace, Arc::clone(&ledger.clock)),
             config,
             called_nodes,
             backlog: Arc::new(Backlog::new(Arc::clone(&ledger.clock))),
@@ -233,6 +239,11 @@ impl Decider {
         &self.backlog
     }
 
+    /// The requests that wait for slots in this process.
+    pub const fn slot_queue(&self) -> &SlotQueue {
+        &self.slot_queue
+    }
+
     /// Whether calls with the same [`CallOptions::decision`] count once.
     pub fn deduplicates(&self) -> bool {
         match &self.ledger.backend {
@@ -286,6 +297,7 @@ impl Decider {
 
     /// All of `/metrics`, with the on-demand measurements up to date.
     pub fn render_metrics(&self, recorder: &PrometheusHandle) -> String {
+        metrics::set_slot_waiters(self.slot_queue.waiters());
         self.reporter.render_metrics(recorder)
     }
 

@@ -53,7 +53,7 @@ impl Decider {
         held: u32,
         bill: Option<BillTag>,
     ) -> Option<Receipt> {
-        let CheckResult { plan, decision, outcomes, now, receipt } = checked;
+        let CheckResult { plan, decision, outcomes, now, receipt, .. } = checked;
         if let Some(text) = receipt.take() {
             return Some(Receipt::Sealed(text));
         }

@@ -102,8 +102,14 @@ impl Reporter {
             outcome.retry_after = status.current.filter(|_| outcome.over).map(|it| it.reset_after);
         }
         let (outcomes, decision) = (outcomes.clone(), decision.clone());
-        let charged =
-            ChargeResult { outcomes, decision, now: *now, is_replay: false, receipt: None };
+        let charged = ChargeResult {
+            shortage: None,
+            outcomes,
+            decision,
+            now: *now,
+            is_replay: false,
+            receipt: None,
+        };
         self.count_matching(plan, &charged, active, |_, outcome| outcome.over);
     }
 

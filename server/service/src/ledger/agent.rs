@@ -211,8 +211,13 @@ impl NodeClient {
         timeout: Duration,
     ) -> Result<DecideResponse, DecideError> {
         let first = key.and_then(|key| self.leaders.of(key)).or_else(|| self.node());
-        let rules =
-            CallRules { first, timeout: Some(timeout), repeat: Repeat::Tagged, is_decision: true };
+        let rules = CallRules {
+            first,
+            timeout: Some(timeout),
+            repeat: Repeat::Tagged,
+            is_decision: true,
+            wait: Duration::ZERO,
+        };
         let result = self.sender.decide(rules, message, callers_tag).await;
         match (&result, key) {
             (Ok(response), Some(key)) => self.leaders.learn(key, response.leader),

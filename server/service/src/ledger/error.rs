@@ -65,7 +65,7 @@ pub enum DecideError {
     #[error(
         "concurrency limits, costs from responses and extending a reservation need feature level \
          10; calendar, credit and metered limits level 11; and `else`, `rollover`, `thresholds`, \
-         `max_values` and credits that expire level 21; upgrade all members, and remove \
+         `max_values`, bans and credits that expire level 21; upgrade all members, and remove \
          `cluster.max_feature_level`"
     )]
     FeatureLevel,

@@ -94,6 +94,12 @@ impl Authorization {
         self.body_readers.get(self.authorizer.route_of(request)?)
     }
 
+    /// Whether the request's route has a concurrency limit with `wait`.
+    pub(crate) fn waits_for_slots(&self, request: &AuthRequest<'_>) -> bool {
+        let limits = self.authorizer.route_of(request).map(|id| self.authorizer.limits(id));
+        limits.into_iter().flatten().any(tollgate_auth::RouteLimit::waits_for_slots)
+    }
+
     /// Whether the route of this name has this hash.
     pub(crate) fn has_route(&self, route: &str, hash: &str) -> bool {
         self.hashes.get(route).is_some_and(|own| **own == *hash)

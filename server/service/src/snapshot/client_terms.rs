@@ -248,7 +248,7 @@ fn to_calendar_month(operation: &mut Operation<'_>, now: Wall, has_spare_room: b
     quota.period = ZonedCalendar::utc_months().period_for_command(now, 1);
     // Nothing says where a descriptor's value comes from, so strangers may have chosen it.
     let is_address = label.entries.iter().any(|entry| entry.key.ends_with("remote_address"));
-    if has_spare_room && !is_address && limit.is_some() && quota.penalty_max.is_none() {
+    if has_spare_room && !is_address && limit.is_some() && quota.penalty.is_none() {
         quota.storage = Storage::Durable;
     }
 }

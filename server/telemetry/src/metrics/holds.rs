@@ -14,6 +14,13 @@ declare_metrics! {
     /// Hits that reservations and the estimates of running requests hold. Every member reports the
     /// whole cluster.
     HELD: Gauge = "tollgate_held_hits" { domain: "", limit: "" };
+    /// Requests that wait for a slot in this node or agent.
+    SLOT_WAITERS: Gauge = "tollgate_slot_waiters";
+    /// Requests that waited for a slot. The node or agent that decides them counts them.
+    SLOT_WAITS: Counter = "tollgate_slot_waits_total" {
+        name: "the limit's name in `limits`",
+        result: "`admitted`, `denied` (after the wait), `queue_full` (denied at once) or `left`",
+    };
     /// Costs that were settled when a request ended. The edge counts them, or behind Envoy the node.
     SETTLEMENTS: Counter = "tollgate_settlements_total" {
         name: "the limit's name in `limits`",
@@ -62,6 +69,16 @@ impl HoldGauges {
         }
         self.shown = held;
     }
+}
+
+/// Sets the number of requests that wait for slots.
+pub fn set_slot_waiters(waiters: usize) {
+    gauge!(SLOT_WAITERS).set(waiters as f64);
+}
+
+/// Counts the end of one request's wait for a slot of a named limit.
+pub fn count_slot_wait(limit: &str, result: &'static str) {
+    counter!(SLOT_WAITS, "name" => limit.to_owned(), "result" => result).increment(1);
 }
 
 /// Counts the final cost of one request in one named limit.

@@ -239,7 +239,7 @@ fn usage_source(entry: &Field<'_>, text: &str, is_read: bool) -> Option<UsageSou
 fn refuse_conflicts(field: &Field<'_>, name: &str, limit: &RawLimit) {
     let conflicts = [
         ("concurrent", limit.concurrent.is_some()),
-        ("wait", limit.wait.is_some()),
+        ("wait", limit.wait.is_some() && limit.concurrent.is_none()),
         ("mode", limit.mode.is_some_and(|mode| mode != RawMode::Exact)),
         ("on_unavailable: local", limit.on_unavailable == Some(RawOnUnavailable::Local)),
     ];

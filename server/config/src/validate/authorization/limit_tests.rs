@@ -18,6 +18,15 @@ fn valid(text: &str) -> Config {
 }
 
 #[test]
+fn slots_wait_within_one_call() {
+    let file = |wait| file(&format!("wait: {wait}"), "a").replace("rate: 5/m", "concurrent: 1");
+    valid(&file("30s"));
+    for wait in ["31s", "2m"] {
+        assert_issues(&errors_in(&file(wait)), &["limits.a.wait"]);
+    }
+}
+
+#[test]
 fn invalid_settings_are_errors() {
     for (limit, entry, expected) in [
         ("by: ['heder:x']", "a", "limits.a.by[0]: header:x"),
@@ -33,6 +42,13 @@ fn invalid_settings_are_errors() {
         ("exempt: [office]", "a", "limits.a.exempt[0]: office"),
         ("status: 418", "a", "limits.a.status: 418"),
         ("content_type: text/html", "a", "limits.a.content_type: body"),
+        ("penalty: {}", "a", "limits.a.penalty.max: min"),
+        ("penalty: {min: 0s}", "a", "limits.a.penalty.min: 365d"),
+        ("penalty: {min: 1500ms}", "a", "limits.a.penalty.min: whole"),
+        ("penalty: {min: 1h, max: 1m}", "a", "limits.a.penalty.max: penalty.min"),
+        ("penalty: {min: 1h}, initial_state: exhausted", "a", "limits.a.penalty.min: exhausted"),
+        ("penalty: {min: 1h}, mode: auto", "a", "limits.a.mode: penalty.min"),
+        ("penalty: {min: 1h}, wait: 1m", "a", "limits.a.wait: penalty.min"),
         ("wait: 2m", "a", "limits.a.wait"),
         ("wait: 1s, algorithm: fixed_window", "a", "limits.a.wait"),
         ("wait: 1s, mode: leased", "a", "limits.a.wait"),

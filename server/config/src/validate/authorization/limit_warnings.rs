@@ -78,7 +78,7 @@ pub(super) fn warn_of_use(
         );
     }
     let is_at_edge = route.has_action() && has_edge;
-    if !limit.wait.is_zero() && has_forward_auth && !is_at_edge && route.auth != "deny" {
+    if limit.books_hits() && has_forward_auth && !is_at_edge && route.auth != "deny" {
         field.warn(
             format!("forward auth cannot queue; limit `{name}` denies such requests at once"),
             "use Tollgate's edge, or Envoy with ext_proc or ext_authz over gRPC",
@@ -126,7 +126,7 @@ pub(super) fn warn_of_absent_values(
 /// Warns about an entry of `authorization.limits` or `authorization.failed_limits`.
 pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
     warn_of_keys(field, limit, |_| false);
-    if !limit.wait.is_zero() {
+    if limit.books_hits() {
         field.warn(
             format!("limit `{}` does not queue requests before authentication", limit.name),
             "move the limit to `route_defaults.limits`",

@@ -3,16 +3,23 @@
 pub mod request;
 pub mod response;
 
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, HeaderName, StatusCode};
 use tollgate_proto::v1::{AbandonRequest, AuthorizeView, RenewHoldsRequest};
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::trace::ContextSource;
 
-use super::AuthorizeApi;
+use super::{AuthorizeApi, Caller};
 use crate::call_info::CallInfo;
 use crate::decision_api::DecisionApiError;
 use crate::decision_api::json::{json_response, parse, refuse};
 use crate::respond::FullResponse;
+
+/// The header in which a caller names its timeout. Unlike a field, older nodes ignore it.
+static TIMEOUT: HeaderName = HeaderName::from_static("tollgate-timeout-ms");
+
+/// The shortest default timeout of the client libraries that number their calls, but do not send
+/// that header. They could fail open if a wait for a slot outlasted it.
+const OLDER_TIMEOUT: &str = "500";
 
 /// The operation of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +63,10 @@ impl AuthorizeApi {
                 let call = CallInfo { parent, ..CallInfo::default() };
                 let mut message =
                     parse::<request::Authorize>(body).map_err(without_values)?.into_wire();
-                let reply = self.decide(&AuthorizeView::new(&mut message), caller, call).await?;
+                let message = AuthorizeView::new(&mut message);
+                let timeout = headers.get(&TIMEOUT).and_then(|millis| millis.to_str().ok());
+                let timeout = timeout.or(message.attempt.is_some().then_some(OLDER_TIMEOUT));
+                let reply = self.decide(&message, Caller { timeout, ..caller }, call).await?;
                 json_response(StatusCode::OK, &response::Authorize::from_wire(&reply))
             }
             Verb::Renew => {

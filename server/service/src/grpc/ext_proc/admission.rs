@@ -200,7 +200,10 @@ impl Admission<'_> {
             allowed = &mut decision => allowed,
             // The ledger may have admitted the request, whose slots must then be freed at once.
             stop = self.upload.read_ahead(self.channel) => {
-                drop(decision.await);
+                // One that waits for a slot must leave the queue instead.
+                if !active.authorization.waits_for_slots(request) {
+                    drop(decision.await);
+                }
                 Err(stop)
             }
         }
