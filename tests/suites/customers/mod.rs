@@ -7,7 +7,7 @@ mod late_charges;
 mod months;
 mod overflow;
 mod plans;
-mod receiver;
+pub(crate) mod receiver;
 mod records;
 mod renames;
 mod reports;

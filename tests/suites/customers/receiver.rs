@@ -29,7 +29,7 @@ const KEY: &[u8] = b"the key of a receiver under test";
 /// An event that contains this text gets 400.
 pub(super) const REJECTED: &str = "rejected";
 
-pub(super) struct Receiver {
+pub(crate) struct Receiver {
     address: SocketAddr,
     secret: NamedTempFile,
     state: Arc<State>,
@@ -46,7 +46,7 @@ struct State {
 
 impl Receiver {
     /// Starts a receiver that answers with this status.
-    pub(super) async fn start(status: u16) -> anyhow::Result<Self> {
+    pub(crate) async fn start(status: u16) -> anyhow::Result<Self> {
         let (listener, secret) = (TcpListener::bind("127.0.0.1:0").await?, NamedTempFile::new()?);
         std::fs::write(&secret, format!("whsec_{}\n", STANDARD.encode(KEY)))?;
         let state = Arc::new(State { status: status.into(), ..State::default() });
@@ -65,7 +65,7 @@ impl Receiver {
     }
 
     /// The receiver's entry in `webhooks`.
-    pub(super) fn settings(&self) -> String {
+    pub(crate) fn settings(&self) -> String {
         let (address, secret) = (self.address, self.secret.path().display());
         format!(
             "{{url: 'http://{address}/e', secret: '${{file:{secret}}}', insecure_http: true, private_networks: true}}"
@@ -85,7 +85,7 @@ impl Receiver {
     }
 
     /// Waits for an event of this type whose data has all of these fields.
-    pub(super) async fn wait(&self, kind: &str, fields: &Value) -> anyhow::Result<()> {
+    pub(crate) async fn wait(&self, kind: &str, fields: &Value) -> anyhow::Result<()> {
         let is_match = |event: &Value| {
             let mut fields = fields.as_object().into_iter().flatten();
             event["type"] == kind && fields.all(|(name, value)| event["data"][name] == *value)

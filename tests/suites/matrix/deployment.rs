@@ -26,6 +26,7 @@ use super::ending::ModelServers;
 use super::scenario::{data_dir, merge, read};
 use crate::auth::session_service::SessionService;
 use crate::cluster::feature_levels::{NEW, wait_level};
+use crate::customers::receiver::Receiver;
 use crate::edge::standalone::StandaloneEdge;
 use crate::holds::ext_proc::Recipe;
 
@@ -71,6 +72,7 @@ pub(super) struct Deployment {
     pub(super) issuer: Issuer,
     pub(super) upstream: Upstream,
     pub(super) models: ModelServers,
+    pub(super) webhooks: Receiver,
     _sessions: SessionService,
     turn: usize,
     /// Read once, because the harness finds them in logs that keep growing.
@@ -116,13 +118,16 @@ impl Deployment {
                 http["url"] = json!(format!("http://{}/", sessions.address));
             }
         }
-        let nodes = Nodes::start(kind, &render(&config)).await?;
+        let webhooks = Receiver::start(204).await?;
+        let sections = format!("webhooks: {{all: {}}}\n{}", webhooks.settings(), render(&config));
+        let nodes = Nodes::start(kind, &sections).await?;
         let mut this = Self {
             kind,
             config,
             issuer,
             upstream,
             models,
+            webhooks,
             _sessions: sessions,
             turn: 0,
             route_addresses: Vec::new(),

@@ -99,6 +99,7 @@ impl<'a> Runner<'a> {
                     self.compare("stream", &expected, &seen);
                 }
                 Action::Show { show } => self.show(&show, &expected).await?,
+                Action::Event { event } => self.deployment.webhooks.wait(&event, &expected).await?,
                 Action::Change { change, save } => self.change(&change, save, &expected).await?,
                 Action::Reload { reload } => self.reload(&reload).await?,
                 Action::Suite { suite: Suite::RustClient } => {

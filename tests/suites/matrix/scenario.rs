@@ -49,6 +49,7 @@ pub(super) enum Action {
     Call { call: String, limit: Option<Value>, with: Option<Value>, at_once: Option<usize> },
     Stream { stream: String, values: BTreeMap<String, String> },
     Show { show: String },
+    Event { event: String },
     Change { change: String, save: Option<String> },
     Reload { reload: Value },
     Suite { suite: Suite },
