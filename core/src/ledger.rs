@@ -251,6 +251,9 @@ fn settle(
 ) -> Result<Reply, CommandError> {
     let current: BTreeMap<_, _> = quotas.iter().copied().collect();
     let (hold, mut parts) = find_from_api(state, id)?;
+    if overflow::has_pair(&parts) {
+        parts = overflow::divide_held(state, id);
+    }
     for part in &mut parts {
         // A removed or caller-supplied limit keeps its original quota.
         part.quota = current.get(&part.key).copied().unwrap_or(part.quota);

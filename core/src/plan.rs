@@ -134,7 +134,7 @@ impl<'a> Plan<'a> {
     /// cannot share a cost.
     #[cold]
     pub fn pair(&mut self, firsts: u32) -> bool {
-        self.is_indirect = true;
+        (self.is_indirect, self.is_billed) = (true, true);
         (0..u32::BITS as usize).filter(|at| firsts >> at & 1 == 1).all(|at| {
             let Some([Item::Counted(one), Item::Counted(other)]) = self.items.get(at..at + 2)
             else {

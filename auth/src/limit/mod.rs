@@ -218,7 +218,7 @@ impl RouteLimit {
 
     /// Whether its hits are paid for.
     pub fn is_billed(&self) -> bool {
-        self.quota.is_some_and(|quota| quota.is_billed())
+        self.overflow.is_paired() || self.quota.is_some_and(|quota| quota.is_billed())
     }
 
     /// This limit as an earlier version of a route uses it: with that version's values, condition

@@ -12,7 +12,7 @@ use crate::descriptor::Charge;
 use crate::key::Key;
 use crate::limit::{Overflow, Quota};
 use crate::plan::Label;
-use crate::store::{HeldHits, Shard};
+use crate::store::{HeldHits, Place, Shard};
 use crate::time::Now;
 
 /// Calls its second argument with the shard of a key.
@@ -70,12 +70,14 @@ impl<'a, A: Clone + AsRef<ChargeOp> + AsMut<ChargeOp>> Resolved<'a, A> {
     #[cold]
     fn resolve(&mut self, now: Now, read: ReadShard<'_>) {
         let (ops, mut claimed) = (self.ops.to_mut(), Vec::new());
-        for op in ops.iter_mut().map(A::as_mut).filter(|op| op.quota.values_max > 0) {
-            if op.quota.is_durable() {
-                choose_counter(op, now, &claimed, read);
+        let mut place = None;
+        for op in ops.iter_mut().map(A::as_mut) {
+            let first = place.take().filter(|_| op.quota.overflow == Overflow::Second);
+            if op.quota.values_max > 0 && op.quota.is_durable() {
+                place = Some(choose_counter(op, now, &claimed, first, read));
+                claimed.push(op.key);
             }
             op.quota.values_max = 0;
-            claimed.push(op.key);
         }
         for at in 0..ops.len() {
             let Some([first, second]) = ops.get_mut(at..at + 2) else { break };
@@ -173,16 +175,30 @@ fn wait(first: &Counter, second: &Counter, cost: u64) -> Duration {
 }
 
 /// Moves a charge to the counter for all other values, if its own may not count it.
-fn choose_counter(op: &mut ChargeOp, now: Now, claimed: &[Key], read: ReadShard<'_>) {
-    // An export could not name a value that does not fit its label.
-    let mut is_other = Label::is_truncated(&op.text);
+fn choose_counter(
+    op: &mut ChargeOp,
+    now: Now,
+    claimed: &[Key],
+    first: Option<Place>,
+    read: ReadShard<'_>,
+) -> Place {
+    let mut place = Place::New;
     read(op.key, &mut |shard| {
-        is_other |= shard.is_other_value(op.key, &op.quota, op.charge, now.epoch, claimed);
+        place = match op.charge {
+            Charge::Hits(_) => shard.place_of(op.key, &op.quota, now.epoch, claimed, first),
+            Charge::Refund(hits) if shard.was_other_value(op.key, hits, now.epoch) => Place::Other,
+            Charge::Refund(_) => Place::Counted,
+        };
     });
-    if is_other {
+    // An export could not name a value that does not fit its label.
+    if Label::is_truncated(&op.text) {
+        place = Place::Other;
+    }
+    if place == Place::Other {
         op.key = op.key.for_other_values();
         if let Some(text) = Label::with_other_value(&op.text) {
             op.text = text;
         }
     }
+    place
 }

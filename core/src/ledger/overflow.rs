@@ -1,14 +1,14 @@
 //! Lets the first limit of a [pair](Overflow) pay all of a cost that it has room for.
 //!
-//! An estimate is no price, so it must not move another request's cost to the second limit. The
-//! running requests of the same pair give way instead: their holds move to the second limit.
+//! An estimate is no price, and another group may still deny a request that holds its fixed cost.
+//! So a hold must not move another request's cost to the second limit. It moves there itself.
 
-use super::LedgerState;
 use super::admission::{estimate, final_cost};
 use super::indirect::Counter;
+use super::{LedgerState, inspect};
 use crate::command::{ChargeOp, FinalCost};
 use crate::descriptor::Charge;
-use crate::key::{HoldKey, Key};
+use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::{Overflow, Quota};
 use crate::reservation::{Reservation, ReservationKind};
 use crate::store::{Cost, Part, Shards};
@@ -56,6 +56,7 @@ pub(super) fn divide(
     admission: &mut Reservation,
     costs: &[FinalCost],
 ) -> Vec<FinalCost> {
+    follow_upgrades(state, admission);
     let (hold, now, mut divided) = (admission.hold_key(), state.now(), Vec::new());
     for at in pairs(&admission.parts) {
         let Some([first, second]) = admission.parts.get_mut(at..at + 2) else { continue };
@@ -73,13 +74,45 @@ pub(super) fn divide(
     divided
 }
 
+/// Divides the fixed costs again that a reservation holds of pairs, and returns its parts.
+#[cold]
+pub(super) fn divide_held(state: &mut impl LedgerState, id: ReservationId) -> Vec<Part> {
+    let Some(mut held) = state.reservations().0.take(id) else { return Vec::new() };
+    divide(state, &mut held, &[]);
+    let parts = held.parts.clone();
+    state.reservations().0.insert(held);
+    parts
+}
+
+/// Gives a first limit the higher quota under which later requests have spent the hits that this
+/// admission held. Otherwise an upgrade would move a running request's cost to the second limit.
+#[cold]
+fn follow_upgrades(state: &impl LedgerState, admission: &mut Reservation) {
+    let now = state.now();
+    for part in admission.parts.iter_mut().filter(|it| it.quota.overflow == Overflow::First) {
+        let (quota, held) = (part.quota, estimate(part));
+        let (bucket, _) = inspect(state, part.key, &quota);
+        let Some(account) = bucket.account().filter(|it| now.epoch < it.window.ends) else {
+            continue;
+        };
+        let is_passed = account.used().saturating_add(held) > account.quota_for(quota.limit);
+        if held > 0 && is_passed && account.hits > 0 {
+            part.quota = match account.limit {
+                Some(limit) => Quota { limit: limit.max(quota.limit), ..quota },
+                None => quota.unlimited(),
+            };
+        }
+    }
+}
+
 /// Makes room for what the costs of a lapsed admission add to its estimates.
 #[cold]
 pub(super) fn make_way_for_lapsed(
     state: &mut impl LedgerState,
-    admission: &Reservation,
+    admission: &mut Reservation,
     costs: &[FinalCost],
 ) {
+    follow_upgrades(state, admission);
     for at in pairs(&admission.parts) {
         let Some([first, second]) = admission.parts.get(at..at + 2) else { continue };
         let spent = spent(admission, first).saturating_add(spent(admission, second));
@@ -141,7 +174,7 @@ fn single_costs(parts: [&Part; 2], hits: [u64; 2], is_estimated: bool) -> Vec<Fi
     parts.into_iter().zip(hits).filter_map(cost).collect()
 }
 
-/// Moves the holds of other admissions to the second limit, until the first has room for the claim.
+/// Moves the holds of other requests to the second limit, until the first has room for the claim.
 #[cold]
 fn give_way(state: &mut impl LedgerState, claim: &Claim<'_>) {
     let (key, now) = (claim.keys[0], state.now());
@@ -156,9 +189,7 @@ fn give_way(state: &mut impl LedgerState, claim: &Claim<'_>) {
     let Some((mut lacking, holders)) = found.flatten() else { return };
     for id in holders {
         let (open, _) = state.reservations();
-        let Some(other) = open.get(id).filter(|it| it.kind != ReservationKind::Api) else {
-            continue;
-        };
+        let Some(other) = open.get(id) else { continue };
         let is_same = |at: &usize| [*at, at + 1].map(|at| other.parts[at].key) == claim.keys;
         let Some(at) = pairs(&other.parts).into_iter().find(is_same) else { continue };
         let Some(mut other) = open.take(id) else { continue };

@@ -81,6 +81,35 @@ fn estimates_move_no_cost_to_credits() {
 }
 
 #[test]
+fn undecided_request_moves_no_cost() {
+    for (is_allowed, spent) in [(false, [4, 0]), (true, [10, 3])] {
+        let mut ledger = Ledger::new();
+        let holds = pair(9).map(|op| HoldOp { op, is_fixed: true, name: None }).to_vec();
+        let (hold_for, combiner) = (SECOND * 12, Combiner::all_of(2));
+        ledger.run(Command::Hold { id: id(1), hold_for, holds, combiner });
+        ledger.charge(&pair(4));
+        if is_allowed {
+            ledger.commit(1, 0);
+        } else {
+            ledger.run(Command::Release { id: id(1) });
+        }
+        assert_eq!(ledger.of_pair(), spent.map(|hits| (0, hits)));
+    }
+}
+
+#[test]
+fn upgrade_moves_no_running_cost() {
+    let raised = durable(Quota::per_unit(100, Unit::Hour));
+    for quota in [raised, raised.unlimited()] {
+        let mut ledger = Ledger::new();
+        assert!(ledger.start(1, 5));
+        ledger.charge(&pair_of(quota, credits(20), 20));
+        ledger.update(1, cost(8));
+        assert_eq!(ledger.of_pair(), [(0, 28), (0, 0)]);
+    }
+}
+
+#[test]
 fn plain_holds_keep_their_hits() {
     let mut ledger = Ledger::new();
     assert!(ledger.reserve(1, &[op(0, durable(Quota::per_unit(10, Unit::Hour)), 8)]));

@@ -1,11 +1,11 @@
 //! Tests of the bound on the values of which a client has counters.
 
-use super::fixtures::{Ledger, SECOND, cost, op};
+use super::fixtures::{Ledger, SAME_SHARD, SECOND, cost, op};
 use crate::bucket::WINDOWS_MAX;
 use crate::command::{ChargeOp, Command};
 use crate::descriptor::Entry;
 use crate::key::Key;
-use crate::limit::{NAMED_DOMAIN, Quota, Storage, Unit};
+use crate::limit::{NAMED_DOMAIN, Overflow, Quota, Storage, Unit};
 use crate::plan::Label;
 
 /// Hits of one client, which can have two values an hour.
@@ -86,4 +86,29 @@ fn history_of_values_has_a_bound() {
         ledger.wait(SECOND * 3_600).charge(&[by(&hour.to_string(), 1)]);
     }
     assert_eq!(ledger.totals().len(), 2 * (WINDOWS_MAX + 1) + 1);
+}
+
+#[test]
+fn freed_place_gives_no_second_quota() {
+    let mut ledger = Ledger::new();
+    ledger.wait(SECOND).charge(&[by("a", 1), by("b", 2), by("c", 100)]);
+    let charged_at = ledger.replica.latest();
+    ledger.run(Command::RollBack { charges: vec![by("a", 1)], charged_at });
+    assert!(ledger.charge(&[by("c", 1)])[0].over);
+}
+
+#[test]
+fn pair_counts_the_same_values() {
+    let pair = |value, hits| {
+        let mut pair = [by(value, hits), by(value, hits)];
+        pair[1].key = Key::from_halves(SAME_SHARD << 32, pair[1].key.low());
+        (pair[0].quota.overflow, pair[1].quota.overflow) = (Overflow::First, Overflow::Second);
+        pair
+    };
+    let mut ledger = Ledger::new();
+    for (value, hits) in [("a", 100), ("b", 100), ("c", 105), ("d", 6), ("a", 7)] {
+        ledger.charge(&pair(value, hits));
+    }
+    assert_eq!(ledger.counts(&pair("a", 0)[1]), (0, 7));
+    assert_eq!(ledger.counts(&pair("c", 0)[1]), (0, 0));
 }

@@ -147,10 +147,11 @@ impl Quota {
         !matches!(self.storage, Storage::Evictable)
     }
 
-    /// Whether its hits are paid for, so that a denied request must leave none.
+    /// Whether its hits are paid for, so that a denied request must leave none. Those of a pair
+    /// decide what its other limit costs.
     #[inline]
     pub const fn is_billed(&self) -> bool {
-        self.is_metered || self.window.is_endless()
+        self.is_metered || self.window.is_endless() || self.overflow.is_paired()
     }
 
     /// Whether a counter can have more than its limit, so that only an outcome shows how much.

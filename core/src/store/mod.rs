@@ -53,4 +53,5 @@ pub use shard::{Shard, ShardBounds, Slot, StoreFullError};
 pub use slots::FULL;
 pub use snapshot::{HoldSnapshot, InvalidShardError, ShardSnapshot, SlotSnapshot};
 pub use stats::Stats;
+pub(crate) use values::Place;
 pub use weights::Weights;

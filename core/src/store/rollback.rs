@@ -77,8 +77,7 @@ impl Shard {
         let ChargeRequest { key, quota, charge: Charge::Hits(hits), .. } = request else {
             return request;
         };
-        let is_other = quota.values_max > 0
-            && self.is_other_value(key, quota, Charge::Refund(hits), charged_at.epoch, &[]);
+        let is_other = quota.values_max > 0 && self.was_other_value(key, hits, charged_at.epoch);
         ChargeRequest { key: if is_other { key.for_other_values() } else { key }, ..request }
     }
 

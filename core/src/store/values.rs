@@ -5,41 +5,51 @@
 
 use super::shard::Shard;
 use crate::bucket::{Account, WINDOWS_MAX};
-use crate::descriptor::Charge;
 use crate::key::Key;
 use crate::limit::Quota;
 use crate::time::Wall;
 
+/// The counter that a value gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place {
+    /// Its own, which has hits or holds in this window.
+    Counted,
+    /// Its own, which takes a free place.
+    New,
+    /// The client's counter for all other values.
+    Other,
+}
+
 impl Shard {
-    /// Whether a charge at this time belongs to the client's counter for all other values.
-    /// `claimed` are the keys of earlier charges of the same request.
-    pub(crate) fn is_other_value(
+    /// Whether these hits were charged at this time to the client's counter for all other values.
+    pub(crate) fn was_other_value(&self, key: Key, hits: u64, at: Wall) -> bool {
+        let own = self.hits_at(key, at);
+        own < Some(hits) && self.hits_at(key.for_other_values(), at) > own
+    }
+
+    /// The counter for a charge at this time. `claimed` are the keys of earlier charges of the same
+    /// request. The second limit of a pair follows the place in the `first`.
+    pub(crate) fn place_of(
         &self,
         key: Key,
         quota: &Quota,
-        charge: Charge,
         at: Wall,
         claimed: &[Key],
-    ) -> bool {
+        first: Option<Place>,
+    ) -> Place {
         let (other, last) = (key.for_other_values(), Key::from_halves(key.high(), u64::MAX));
-        let hits = |key| Some(hits_at(self.accounts.get(key)?.account()?, at));
-        if let Charge::Refund(refunded) = charge {
-            return hits(key) < Some(refunded) && hits(other) > hits(key);
-        }
-        let is_counted = |key: &Key| hits(*key) > Some(0);
+        let is_counted = |key: &Key| self.hits_at(*key, at) > Some(0);
         if is_counted(&key) {
-            return false;
+            return Place::Counted;
         }
         let claimed = claimed.iter().copied().filter(|it| it.high() == key.high());
         let mut pending: Vec<_> = self.holds.keys_in(other..=last).chain(claimed).collect();
         if pending.contains(&key) {
-            return false;
+            return Place::Counted;
         }
         pending.sort_unstable();
         pending.dedup();
         let max = usize::from(quota.values_max);
-        // Counters outlive their windows, so their history has a bound too.
-        let stored_max = max * (WINDOWS_MAX + 1);
         let counters = self.accounts.iter_after(Some(other)).take_while(|(it, _)| *it <= last);
         let mut counted = pending.iter().filter(|it| **it != other && !is_counted(it)).count();
         let mut stored = counted;
@@ -47,10 +57,23 @@ impl Shard {
             counted += usize::from(counter.account().is_some_and(|it| hits_at(it, at) > 0));
             stored += 1;
             if counted >= max {
-                break;
+                return Place::Other;
             }
         }
-        counted >= max || stored >= stored_max && hits(key).is_none()
+        // Counters outlive their windows, so their history has a bound too.
+        let is_closed = if stored >= max * (WINDOWS_MAX + 1) {
+            self.accounts.get(key).is_none()
+        } else {
+            // A refund can free a place, which must not give one of the others a second quota.
+            let has_others = is_counted(&other) || pending.contains(&other);
+            has_others && !quota.window.is_endless() && first != Some(Place::Counted)
+        };
+        let is_other = counted >= max || is_closed || first == Some(Place::Other);
+        if is_other { Place::Other } else { Place::New }
+    }
+
+    fn hits_at(&self, key: Key, at: Wall) -> Option<u64> {
+        Some(hits_at(self.accounts.get(key)?.account()?, at))
     }
 }
 

@@ -915,6 +915,14 @@ pub struct Rollover {
     /// The start of the window that has left the hits.
     #[prost(fixed64, tag = "3")]
     pub from: u64,
+    /// The windows without hits since then, and their quotas as of the latest hit before them.
+    #[prost(uint64, tag = "4")]
+    pub idle_windows: u64,
+    #[prost(uint64, tag = "5")]
+    pub idle_hits: u64,
+    /// Whether the running window has had a hit.
+    #[prost(bool, tag = "6")]
+    pub has_hits: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowTotal {

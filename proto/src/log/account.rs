@@ -153,8 +153,9 @@ fn write_recent(account: &Account) -> wire::Account {
         Notice::EXHAUSTED.. => 100,
         _ => 80,
     };
-    let rollover =
-        |&Rollover { unused, cap, from }| wire::Rollover { unused, cap, from: from.as_nanos() };
+    let rollover = |&Rollover { unused, idle_windows, idle_hits, cap, from, has_hits }| {
+        wire::Rollover { unused, cap, from: from.as_nanos(), idle_windows, idle_hits, has_hits }
+    };
     wire::Account {
         thresholds: write_thresholds(account.thresholds.as_ref()),
         rollover: account.rollover.as_deref().map(rollover),
@@ -227,8 +228,9 @@ impl TryFrom<wire::Account> for Account {
             100.. => Ok(Notice::EXHAUSTED | 1),
             _ => Ok(1),
         };
-        let rollover = |wire::Rollover { unused, cap, from }| {
-            Box::new(Rollover { unused, cap, from: Wall::from_nanos(from) })
+        let rollover = |wire::Rollover { unused, cap, from, idle_windows, idle_hits, has_hits }| {
+            let from = Wall::from_nanos(from);
+            Box::new(Rollover { unused, idle_windows, idle_hits, cap, from, has_hits })
         };
         Ok(Self {
             thresholds,

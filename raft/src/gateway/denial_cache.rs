@@ -195,7 +195,8 @@ impl DenialCache {
         let wait = if is_lasting { REMAINING_TTL } else { wait };
         let mut expires_at = origin.sent.plus(wait - wait / DRIFT_DIVISOR);
         let is_indirect = charging.quota.is_indirect();
-        let covers_more = opens_at_once(&charging.quota, outcome) && !is_indirect;
+        let is_simple = !is_indirect && charging.quota.rollover.is_none();
+        let covers_more = opens_at_once(&charging.quota, outcome) && is_simple;
         if outcome.remaining > 0 || hits > 1 && !covers_more || !origin.is_local || is_indirect {
             expires_at = expires_at.min(origin.received.plus(REMAINING_TTL));
         }

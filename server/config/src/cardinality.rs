@@ -82,7 +82,8 @@ impl Config {
             return;
         }
         for limit in limits {
-            let mut by = limit.by.iter().enumerate();
+            let has_bound = limit.quota.is_some_and(|quota| quota.values_max > 0);
+            let mut by = limit.by.iter().enumerate().filter(|(at, _)| !has_bound || *at == 0);
             let controlled = by.find(|(_, (_, by))| by.is_client_controlled(matches));
             let Some((index, (key, _))) = controlled else { continue };
             if !found.iter().any(|other| other.limit == limit.name) {

@@ -7,7 +7,7 @@ config:
     promo: {auth: keys, limits: [{name: promo, cost: 4}]}
 steps:
   - {change: keys create --client promoted, save: key}
-  - {change: credits add promo 100 --client promoted --id bought, expect: {balance: 100}}
+  - {change: credits add promo 100 --client promoted --id bought --expires never, expect: {balance: 100}}
   - {change: credits add promo 10 --client promoted --id late --expires 2099-01-01, expect: {expires_at: "2099-01-01T00:00:00Z"}}
   - {change: credits add promo 3 --client promoted --id early --expires 1h, times: 2, expect: {balance: 113}}
   - {request: /promo, key: key, expect: {status: 200, left: {promo: 109}}}

@@ -13,6 +13,7 @@ config:
   routes:
     divided: {auth: users, upstream: model, limits: [{name: first-tokens, else: further-tokens, usage: openai_chat, reserve: 15}]}
     gone-divided: {auth: users, upstream: gone, limits: [{name: first-tokens, else: further-tokens, cost: 25}]}
+    gone-bundled: {auth: users, upstream: gone, limits: [{name: bundled, else: overage, cost: 2}]}
     included: {auth: keys, limits: [{name: included, else: prepaid, cost: 4}]}
     bundled: {auth: keys, limits: [{name: bundled, else: overage}]}
     throttled: {auth: keys, limits: [{name: full-speed, else: throttled}]}
@@ -33,3 +34,4 @@ steps:
   - {request: /throttled, key: key, expect: {status: 429, left: {full-speed: 0, throttled: 0}}}
   - {bill: /divided, model: json, needs: ends, expect: {first-tokens: 20, further-tokens: 10}}
   - {bill: /gone-divided, model: json, needs: ends, expect: {first-tokens: 0, further-tokens: 0}}
+  - {bill: /gone-bundled, model: json, needs: ends, expect: {bundled: 0}}

@@ -139,7 +139,7 @@ impl Account {
     }
 
     pub(super) fn capacity(&self, limit: u64) -> u64 {
-        let added = self.expiring_left().saturating_add(self.rolled_over());
+        let added = self.expiring_left().saturating_add(self.rolled_over(limit));
         self.start(limit).saturating_add_signed(self.granted).saturating_add(added)
     }
 

@@ -127,7 +127,7 @@ impl Account {
         if spends {
             self.use_limit(quota);
         }
-        let (before, capacity) = (self.used(), self.capacity(quota.limit));
+        let (before, capacity) = (self.used(), self.capacity_under(quota));
         let over = match charge {
             Charge::Hits(hits) => {
                 !quota.is_unlimited() && self.hits.saturating_add(hits) > capacity
@@ -150,19 +150,22 @@ impl Account {
             false => self.hits,
         };
         let after = after.saturating_add(self.expiring_used());
-        Outcome {
-            over,
-            before,
-            after,
-            remaining: capacity.saturating_sub(self.hits).min(HITS_MAX),
-            reset_after,
-            retry_after: over.then_some(reset_after),
-        }
+        let remaining = capacity.saturating_sub(self.hits).min(HITS_MAX);
+        let retry_after = over.then(|| match charge {
+            Charge::Hits(hits) if quota.rollover.is_some() && hits <= quota.burst_max() => {
+                reset_after + rollover::further_wait(quota, hits, remaining)
+            }
+            _ => reset_after,
+        });
+        Outcome { over, before, after, remaining, reset_after, retry_after }
     }
 
     /// Counts hits in the running window, whether or not they fit.
     pub(super) fn spend(&mut self, quota: &Quota, hits: u64, now: Now) {
         self.use_limit(quota);
+        if let Some(rollover) = &mut self.rollover {
+            rollover.has_hits |= hits > 0;
+        }
         if self.counts(quota) {
             self.note_day(quota, now);
             let lasting = self.pay_from_expiring(hits, now.epoch);
@@ -229,7 +232,7 @@ impl Account {
         (self.hits, self.granted, self.window.hits, self.day_hits) == (0, 0, 0, 0)
             && self.past.is_none()
             && self.grants.is_none()
-            && self.rolled_over() == 0
+            && self.rolled_over(u64::MAX) == 0
             && self.denied_limit.is_none()
             && self.notices.is_empty()
     }

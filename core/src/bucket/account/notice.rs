@@ -44,7 +44,7 @@ impl Account {
     /// Records the first denial for lack of quota, unless its exhaustion was noted already. Hits
     /// that fit were denied only by the holds of other requests.
     pub(crate) fn note_denial(&mut self, quota: &Quota, hits: u64, now: Wall) {
-        let fits = self.hits.saturating_add(hits) <= self.capacity(quota.limit);
+        let fits = self.hits.saturating_add(hits) <= self.capacity_under(quota);
         // Strangers without any quota must not fill the store.
         let may_store = !self.is_blank() || quota.limit > 0 && quota.storage == Storage::Durable;
         let is_first = self.noted < Notice::EXHAUSTED && self.denied_limit < Some(quota.limit);

@@ -124,13 +124,47 @@ fn rollover_follows_the_earlier_plan() {
 }
 
 #[test]
+fn idle_windows_earn_the_lower_quota() {
+    for peeked in [false, true] {
+        let (mut account, all) = (Account::default(), Some(Portion::ALL));
+        hit(&mut account, &rolling(100, all), 100, 31);
+        if peeked {
+            hit(&mut account, &rolling(2, all), 0, 61);
+        }
+        let left = [0, 2, 100, 500].map(|it| hit(&mut account, &rolling(it, all), 0, 91).remaining);
+        assert_eq!(left, [0, 4, 200, 600]);
+    }
+}
+
+#[test]
+fn rollover_ends_with_its_setting() {
+    let (mut account, quota) = (Account::default(), rolling(10, Some(Portion::ALL)));
+    hit(&mut account, &quota, 1, 31);
+    hit(&mut account, &quota, 1, 61);
+    assert_eq!(hit(&mut account, &rolling(10, None), 1, 61).remaining, 8);
+    assert_eq!(hit(&mut account, &quota, 1, 61).remaining, 16);
+}
+
+#[test]
+fn retry_waits_for_enough_rollover() {
+    let (mut account, quota) = (Account::default(), rolling(10, Some(Portion::ALL)));
+    hit(&mut account, &quota, 8, 31);
+    for hits in [12, 18] {
+        let wait = hit(&mut account, &quota, hits, 31).retry_after.unwrap();
+        let days = wait.as_secs().div_ceil(86_400) as u32;
+        assert!(!hit(&mut account.clone(), &quota, hits, 31 + days).over);
+        assert!(hit(&mut account.clone(), &quota, hits, 28 + days).over);
+    }
+}
+
+#[test]
 fn late_refund_rolls_over() {
     let (mut account, quota) = (Account::default(), rolling(100, Portion::from_hits(100)));
     account.charge(&quota, Charge::Hits(90), noon(59));
     account.spend(&quota, 20, noon(59));
     assert_eq!(hit(&mut account, &quota, 0, 61).remaining, 100);
     account.roll_back(&quota, 15, noon(59));
-    assert_eq!(account.rolled_over(), 5);
+    assert_eq!(account.rolled_over(100), 5);
 }
 
 #[test]

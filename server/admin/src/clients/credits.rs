@@ -104,8 +104,8 @@ impl ClientHandler<'_> {
             );
             return Err(ApiError::bad_request(message));
         }
-        let expires =
-            request.expires.as_deref().map(|it| expiry::parse(it, self.decider.now().epoch));
+        let expires = request.expires.as_deref().filter(|it| *it != "never");
+        let expires = expires.map(|it| expiry::parse(it, self.decider.now().epoch));
         if expires.is_some() && self.registry.level() < LEVEL_OF_PLANS {
             return Err(DecideError::FeatureLevel.into());
         }

@@ -54,7 +54,8 @@ pub(super) fn require_level(field: &Field<'_>, config: &RawConfig) {
 fn require_durable(field: &Field<'_>, raw: &RawLimit, quota: &Quota) {
     let key = field.name();
     if !quota.is_long_term() {
-        let message = format!("`{key}` requires a calendar window, credits or `metered: true`");
+        let credits = if key == "rollover" { "" } else { ", credits" };
+        let message = format!("`{key}` requires a calendar window{credits} or `metered: true`");
         field.reject(message, format!("set `window: month`, or remove `{key}`"));
     } else if !quota.is_durable() {
         let message =

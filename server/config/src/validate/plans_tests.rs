@@ -41,6 +41,7 @@ fn pair_needs_the_same_counting() {
         ("by: [client], rate: 1/s, when: 'true'", "{name: credits, else: a}", "`when`"),
         ("by: [client], rate: 1/s", "{name: a, else: a}", "twice"),
         ("by: [client], rate: 1/s", "{name: a, else: credits}, credits", "twice"),
+        ("by: [client], rate: 1/s", "{name: a, else: ''}", "is empty"),
         ("by: [client], rate: 1/s", "{name: a, else: credit}", "unknown limit"),
     ] {
         let report = parse(&format!("a: {{{keys}}}"), entry).unwrap_err();
@@ -52,6 +53,8 @@ fn pair_needs_the_same_counting() {
 fn bounded_value_is_durable() {
     let keys = "by: [client, model], limit: 9, window: month, metered: true, max_values: 20";
     let config = parse(&format!("a: {{{keys}}}"), "{name: a, values: {model: 'body:/model'}}");
-    let quota = config.unwrap().authorization.named[0].quota.unwrap();
+    let config = config.unwrap();
+    assert!(config.unbounded_limits().is_empty());
+    let quota = config.authorization.named[0].quota.unwrap();
     assert_eq!((quota.is_durable(), quota.values_max), (true, 20));
 }

@@ -28,7 +28,7 @@ pub struct ActiveConfig {
     pub overridden_domains: BTreeSet<Arc<str>>,
     /// Routes and authorization rules.
     pub authorization: Arc<Authorization>,
-    /// Whether any limit has a calendar or durable counters.
+    /// Whether any limit has a calendar or durable counters, or is one of a pair.
     pub(crate) has_long_term: bool,
     /// Whether any limit has `overdraft`, or rules count in calendar months.
     pub(crate) keeps_late_charges: bool,
@@ -83,7 +83,11 @@ impl ActiveConfig {
 
     /// Sets the authorization rules; without them everything is denied.
     pub fn with_authorization(self, authorization: Arc<Authorization>) -> Self {
-        Self { authorization, ..self }
+        let has_pair = authorization.table.routes.iter().any(|(_, route)| {
+            authorization.authorizer.limits(&route.id).iter().any(|it| it.overflow.is_paired())
+        });
+        let has_long_term = self.has_long_term || has_pair;
+        Self { authorization, has_long_term, ..self }
     }
 
     /// Sets the domains that get no decisions.

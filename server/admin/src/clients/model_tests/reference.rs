@@ -63,6 +63,9 @@ pub(super) struct Reference {
     /// What the previous month has left, and the most of it that rolls over.
     unused: i64,
     cap: u64,
+    /// The months without hits since the latest with one, and their quotas as of that hit.
+    idle: [u64; 2],
+    has_hits: bool,
     /// Whether one limit may have fallen below its holds. The other's room then still counts.
     pub(super) is_disturbed: bool,
 }
@@ -176,7 +179,7 @@ impl Reference {
         self.credits.refund(charge.payers.split_off(paid as usize), self.day);
         self.charge(request, rest - paid, is_estimated);
         // A counter without hits is not stored.
-        if self.charges.iter().all(|charge| charge.hits == 0) && self.rolled_over() == 0 {
+        if self.charges.iter().all(|charge| charge.hits == 0) && self.rolled_over(u64::MAX) == 0 {
             self.latest_quota = 0;
         }
     }
@@ -193,7 +196,12 @@ impl Reference {
             let (month, left) = (self.month(), self.left(self.latest_quota));
             self.day += 1;
             if self.month() > month && self.file.overflows {
-                (self.unused, self.cap) = (left, self.latest_quota.div_ceil(2));
+                if std::mem::take(&mut self.has_hits) {
+                    (self.unused, self.idle) = (left, [0, 0]);
+                } else {
+                    self.idle = [self.idle[0] + 1, self.idle[1] + self.latest_quota];
+                }
+                self.cap = self.latest_quota.div_ceil(2);
             }
         }
     }
@@ -230,20 +238,22 @@ impl Reference {
         let hits = if request.file.overflows { cost.min(self.allowance(quota)) } else { cost };
         let rest = if request.file.overflows { cost - hits } else { cost };
         let payers = self.credits.spend(rest, start, self.day);
+        self.has_hits |= hits > 0;
         self.latest_quota = if hits > 0 { quota } else { self.latest_quota };
         self.charges.push(Charge { request, month: self.month(), hits, payers, is_estimated });
         self.charges.len() - 1
     }
 
-    fn rolled_over(&self) -> u64 {
-        self.unused.clamp(0, self.cap as i64) as u64
+    fn rolled_over(&self, quota: u64) -> u64 {
+        let idle = self.idle[1].min(self.idle[0].saturating_mul(quota));
+        self.cap.min(self.unused.max(0) as u64 + idle)
     }
 
     /// The hits that the running window has left under a quota; negative after an overrun.
     fn left(&self, quota: u64) -> i64 {
         let used: u64 =
             self.charges.iter().filter(|it| it.month == self.month()).map(|it| it.hits).sum();
-        (quota + self.rolled_over()) as i64 - used as i64
+        (quota + self.rolled_over(quota)) as i64 - used as i64
     }
 
     fn allowance(&self, quota: u64) -> u64 {
