@@ -213,7 +213,7 @@ fn accounted_sizes_match_released_versions() {
         size_of::<Option<crate::lease::Grant>>(),
         penalised.heap_bytes(),
         size_of::<SlidingWindow>(),
-        size_of::<Account>(),
+        Bucket::Account(Box::<Account>::default()).heap_bytes(),
     ];
     assert_eq!(sizes, [80, 32, 88, 72, 48, 288]);
     let calls =

@@ -6,7 +6,7 @@ use prost::Message as _;
 use tollgate_core::bill::Bill;
 use tollgate_core::bucket::{
     Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, Notice,
-    PlainSnapshot, Redating, Rollover, WindowTotal,
+    PlainSnapshot, Redating, Rollover, WindowTotal, exact_list,
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
@@ -248,9 +248,9 @@ impl TryFrom<wire::Account> for Account {
             start_spent: message.start_spent,
             start_paid_until: message.start_paid_until,
             start_removed: message.start_removed,
-            lines: Line::unpack(&message.lines).ok_or(InvalidBucketError::Account)?.into(),
+            lines: exact_list(Line::unpack(&message.lines).ok_or(InvalidBucketError::Account)?),
             past_lines: (!message.past_lines.is_empty()).then(|| message.past_lines.into()),
-            hits_before_day: message.hits_before_day.into(),
+            hits_before_day: exact_list(message.hits_before_day),
             noted: read_noted(message.threshold)?,
             granted: message.granted,
             hits_at_top_up: message.hits_at_top_up,
@@ -259,7 +259,9 @@ impl TryFrom<wire::Account> for Account {
             day_hits: message.day_hits,
             past: (!message.past.is_empty()).then(|| message.past.into()),
             grants,
-            notices: message.notices.into_iter().map(read_notice).collect::<Result<_, _>>()?,
+            notices: exact_list(
+                message.notices.into_iter().map(read_notice).collect::<Result<Vec<_>, _>>()?,
+            ),
             notices_dropped: message.notices_dropped,
             kept_until: Wall::from_nanos(message.kept_until),
             other_thresholds: (message.other_limits.into_iter().zip(message.other_thresholds))

@@ -34,7 +34,7 @@ impl Account {
         }
         self.expire(now.epoch);
         let mut all = self.grants();
-        if let Some(earlier) = all.iter().find(|earlier| earlier.id == grant.id) {
+        if let Some(earlier) = all.iter().find(|earlier| earlier.has_id_of(grant)) {
             let is_same =
                 earlier.hits == grant.hits && earlier.expires.is_some() == grant.expires.is_some();
             return if is_same { Ok(false) } else { Err(TopUpError::Conflict) };
@@ -44,12 +44,10 @@ impl Account {
             None => Some(grant.hits),
         };
         let lasting = lasting.ok_or(TopUpError::TooManyExpiries)?;
-        let mut stored = Grant { name: Box::default(), at: Wall::default(), ..*grant };
-        if self.keeps_books {
-            stored.name =
-                grant.name[..grant.name.floor_char_boundary(Grant::NAME_BYTES_MAX)].into();
-            stored.at = now.epoch;
-        }
+        let stored = match self.keeps_books {
+            true => grant.stored(now.epoch),
+            false => Grant { name: Box::default(), at: Wall::default(), ..*grant },
+        };
         all.drain(..usize::from(all.len() >= self.grants_max()));
         all.push(stored);
         if let Some(older) = all.iter_mut().nth_back(NAMED_MAX) {

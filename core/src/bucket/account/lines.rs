@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thin_vec::ThinVec;
+
 use super::history::{read, write};
-use super::{Account, DAYS_MAX, WINDOWS_MAX, edit};
+use super::{Account, DAYS_MAX, WINDOWS_MAX, edit, exact_list};
 use crate::limit::{Day, Quota};
 use crate::time::{NANOS_PER_SECOND, Wall};
 
@@ -174,11 +176,11 @@ impl Account {
                 follow(lines, window, before.window.hits, self.window.hits, terms);
             });
         }
-        let (mut lines, earlier) = (self.all_lines(), before.totals());
+        let (mut lines, earlier) = (ThinVec::from(self.all_lines()), before.totals());
         for (span, hits) in self.totals() {
             follow(&mut lines, span, earlier.get(&span).copied().unwrap_or(0), hits, terms);
         }
-        self.set_lines(lines);
+        self.set_lines(lines.into());
     }
 
     /// Changes how many of the hits that were charged at `at` count as estimated.
@@ -195,7 +197,7 @@ impl Account {
 
     /// Moves the lines of later dates, and of the windows from `first`, to the latest ones.
     pub(super) fn redate_lines(&mut self, first: Wall) {
-        let ([day, window], mut lines) = (self.latest_spans(), Vec::new());
+        let ([day, window], mut lines) = (self.latest_spans(), ThinVec::new());
         for line in self.all_lines() {
             let span = match line.span {
                 Span::Day(_) => line.span.min(day),
@@ -204,7 +206,7 @@ impl Account {
             };
             add(&mut lines, Line { span, ..line });
         }
-        self.set_lines(lines);
+        self.set_lines(lines.into());
     }
 
     const fn latest_spans(&self) -> [Span; 2] {
@@ -221,13 +223,13 @@ impl Account {
     fn set_lines(&mut self, mut lines: Vec<Line>) {
         let (totals, latest) = (self.totals(), self.latest_spans());
         lines.retain(|line| totals.contains_key(&line.span));
-        self.lines = lines.extract_if(.., |line| latest.contains(&line.span)).collect();
+        self.lines = exact_list(lines.extract_if(.., |line| latest.contains(&line.span)));
         self.past_lines = (!lines.is_empty()).then(|| Line::pack(&lines).into());
     }
 }
 
 /// Applies the change of one total to its lines.
-fn follow(lines: &mut Vec<Line>, span: Span, before: u64, after: u64, terms: &Terms) {
+fn follow(lines: &mut ThinVec<Line>, span: Span, before: u64, after: u64, terms: &Terms) {
     if after > before {
         let terms = Some(terms.clone());
         return add(lines, Line { span, terms, hits: after - before, estimated: 0 });
@@ -251,7 +253,7 @@ fn find<'a>(lines: &'a mut [Line], span: Span, terms: &Terms) -> Option<&'a mut 
 }
 
 /// Adds the hits to the line of their terms, which becomes the total's last.
-fn add(lines: &mut Vec<Line>, mut new: Line) {
+fn add(lines: &mut ThinVec<Line>, mut new: Line) {
     let span = new.span;
     if let Some(at) = lines.iter().position(|it| it.span == span && it.terms == new.terms) {
         let same = lines.remove(at);

@@ -17,6 +17,8 @@ mod window;
 use std::sync::Arc;
 use std::time::Duration;
 
+use thin_vec::ThinVec;
+
 pub use self::credits::{GRANTS_MAX, TopUpError};
 pub use self::expiring::{EXPIRIES_MAX, Expiring};
 pub use self::grants::{Grant, Grants};
@@ -35,6 +37,9 @@ const KEPT_MIN: Duration = Duration::from_secs(DAYS_MAX as u64 * 86_400);
 
 /// A running ledger removes a counter sooner than this after its time.
 const SWEEP_DELAY_MAX: Duration = Duration::from_secs(86_400);
+
+/// The size of a counter on which the members of all versions agree.
+const ACCOUNTED_BYTES: usize = 288;
 
 /// The state of a durable counter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +67,7 @@ pub struct Account {
     /// A bit for each threshold that was noted. The highest is that of the whole quota.
     pub noted: u8,
     /// The noted thresholds of each other limit in this window: a client's keys may differ in tier.
-    pub other_thresholds: Box<[(u64, u8)]>,
+    pub other_thresholds: ThinVec<(u64, u8)>,
     /// Present if unused hits roll over.
     pub rollover: Option<Box<Rollover>>,
     /// The packed [`Expiring`] credits. The hits that they have paid are not in `hits`.
@@ -86,15 +91,15 @@ pub struct Account {
     /// The packed [`History`] of earlier windows and dates.
     pub past: Option<Arc<[u8]>>,
     /// The lines of the latest window and date.
-    pub lines: Box<[Line]>,
+    pub lines: ThinVec<Line>,
     /// The packed lines of earlier ones.
     pub past_lines: Option<Arc<[u8]>>,
     /// Without metering: `hits` at the start of each day of the running week or month.
-    pub hits_before_day: Box<[u64]>,
+    pub hits_before_day: ThinVec<u64>,
     /// The latest top-ups.
     pub grants: Option<Arc<Grants>>,
     /// Undelivered notices, oldest first.
-    pub notices: Box<[Notice]>,
+    pub notices: ThinVec<Notice>,
     /// Notices that gave way to newer ones since the last acknowledgement.
     pub notices_dropped: u32,
     /// The earliest time at which it may be removed.
@@ -282,10 +287,11 @@ impl Account {
     /// Bytes that it holds.
     pub(super) fn bytes(&self) -> usize {
         let shared = |len: usize| len + 2 * size_of::<usize>();
-        size_of::<Self>()
+        let grants = |all: &Grants| if self.keeps_books { all.bytes() } else { all.legacy_bytes() };
+        ACCOUNTED_BYTES
             + self.past.as_deref().map_or(0, |past| shared(past.len()))
             + self.past_lines.as_deref().map_or(0, |past| shared(past.len()))
-            + self.grants.as_deref().map_or(0, |all| shared(all.bytes()))
+            + self.grants.as_deref().map_or(0, |all| shared(grants(all)))
             + self.expiring.as_deref().map_or(0, |all| shared(all.len()))
             + self.rollover.as_deref().map_or(0, size_of_val)
             + self.thresholds.as_ref().map_or(0, |_| shared(Thresholds::MAX * size_of::<u64>()))
@@ -301,11 +307,18 @@ impl Account {
     }
 }
 
+/// A list without spare capacity.
+pub fn exact_list<T>(items: impl IntoIterator<Item = T>) -> ThinVec<T> {
+    let items = Vec::from_iter(items);
+    let mut list = ThinVec::with_capacity(items.len());
+    list.extend(items);
+    list
+}
+
 /// Changes a list that is stored without spare capacity.
-fn edit<T, R>(list: &mut Box<[T]>, change: impl FnOnce(&mut Vec<T>) -> R) -> R {
-    let mut all = std::mem::take(list).into_vec();
-    let result = change(&mut all);
-    *list = all.into();
+fn edit<T, R>(list: &mut ThinVec<T>, change: impl FnOnce(&mut ThinVec<T>) -> R) -> R {
+    let result = change(list);
+    list.shrink_to_fit();
     result
 }
 

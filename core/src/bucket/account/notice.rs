@@ -3,7 +3,9 @@
 //! A notice is recorded by the charge that causes it, and stays until it is acknowledged. So it is
 //! as durable as the hits, and any node can deliver it.
 
-use super::{Account, WindowTotal, edit};
+use thin_vec::ThinVec;
+
+use super::{Account, WindowTotal, edit, exact_list};
 use crate::limit::{AppliedQuota, Portion, Quota, QuotaNumbers, Storage, Thresholds};
 use crate::time::Wall;
 
@@ -56,7 +58,7 @@ impl Account {
 
     pub(super) fn rearm_notices(&mut self) {
         self.noted = 0;
-        self.other_thresholds = Box::default();
+        self.other_thresholds = ThinVec::new();
         self.denied_limit = None;
     }
 
@@ -164,7 +166,8 @@ impl Account {
         self.notices_dropped = self.notices_dropped.saturating_add(dropped.into());
         let window = WindowTotal { hits, ..self.window };
         let notice = Notice { at, threshold, window, quota: self.quota() };
-        self.notices = self.notices.iter().copied().skip(dropped.into()).chain([notice]).collect();
+        self.notices =
+            exact_list(self.notices.iter().copied().skip(dropped.into()).chain([notice]));
     }
 }
 

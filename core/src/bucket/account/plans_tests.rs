@@ -16,7 +16,7 @@ fn rolling(limit: u64, cap: Option<Portion>) -> Quota {
 
 /// Adds credits on day 31 that last until noon of `day`.
 fn add(account: &mut Account, id: u64, hits: i64, day: u32) -> Result<bool, TopUpError> {
-    let grant = Grant { expires: Some(noon(day).epoch), ..grant(id, "a", hits) };
+    let grant = Grant { expires: Some(noon(day).epoch), ..grant(id, &id.to_string(), hits) };
     account.top_up(&credits(0), &grant, noon(31))
 }
 
@@ -80,7 +80,7 @@ fn repeated_grant_keeps_its_expiry() {
     let mut account = Account::default();
     assert_eq!([40, 41].map(|day| add(&mut account, 1, 10, day)), [Ok(true), Ok(false)]);
     assert_eq!(account.grants()[0].expires, Some(noon(40).epoch));
-    let lasting = account.top_up(&credits(0), &grant(1, "a", 10), noon(31));
+    let lasting = account.top_up(&credits(0), &grant(1, "1", 10), noon(31));
     assert_eq!(lasting, Err(TopUpError::Conflict));
 }
 
@@ -209,7 +209,7 @@ proptest! {
             let expires = (kind == 1).then(|| noon(day + days).epoch);
             match kind {
                 0 | 1 => {
-                    account.top_up(&quota, &Grant { expires, ..grant(id, "a", hits) }, noon(day)).unwrap();
+                    account.top_up(&quota, &Grant { expires, ..grant(id, &id.to_string(), hits) }, noon(day)).unwrap();
                     granted += hits;
                 }
                 2 => account.spend(&quota, hits.unsigned_abs(), noon(day)),

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use thin_vec::ThinVec;
+
 use super::{Account, WindowTotal, edit};
 use crate::limit::{Day, Quota};
 use crate::time::{Now, Wall, saturating_nanos};
@@ -81,7 +83,7 @@ impl Account {
         self.window = window;
         self.set_past(history);
         self.redate_lines(first_moved.unwrap_or(window.starts));
-        self.hits_before_day = Box::default();
+        self.hits_before_day = ThinVec::new();
         self.cleared_at = self.cleared_at.min(now.log);
         edit(&mut self.notices, |all| {
             all.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);

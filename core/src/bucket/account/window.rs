@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use thin_vec::ThinVec;
+
 use super::{Account, DAYS_MAX, WindowTotal, edit};
 use crate::limit::{Alignment, Day, Quota, Unit};
 use crate::time::{Now, Wall};
@@ -32,7 +34,7 @@ impl Account {
             let noted = self.noted & self.reached_thresholds();
             self.rearm_notices();
             self.noted = noted;
-            self.hits_before_day = Box::default();
+            self.hits_before_day = ThinVec::new();
         }
         let starts = next.start.max(self.window.ends);
         let is_midnight = starts == next.start && quota.window.alignment() != Alignment::Epoch;

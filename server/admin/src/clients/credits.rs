@@ -63,7 +63,7 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
             let applied = self.apply_top_up(write, &operation, &label, &grant).await;
             balance = applied.map_err(|error| top_up_error(error, &grant.name))?;
         }
-        let first = account.grants().into_iter().find(|it| it.id == grant.id);
+        let first = account.grants().into_iter().find(|it| it.has_id_of(&grant));
         if let Some(client) = client.filter(|_| !write.dry_run && !balance.is_repeated) {
             let detail =
                 format!("{limit} {amount:+} {} balance={}", describe(&grant), balance.hits);
