@@ -3,6 +3,7 @@
 //! Any process may free a slot, so the first waiter of each line polls its counter, and calls as
 //! many waiters as fit. The queue only decides who may try: the ledger alone grants slots.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -56,6 +57,8 @@ impl Pace {
 pub(crate) struct Demand {
     pub(crate) line: LineId,
     pub(crate) slots: u64,
+    /// Orders the demands of one request: its counters by more values first, as they have fewer users.
+    pub(crate) rank: (Reverse<usize>, usize),
 }
 
 /// Each quota of a counter has a line, so a tier with spare slots never waits behind another.
@@ -78,12 +81,16 @@ pub(crate) enum Turn {
     Full,
 }
 
-/// One request's position. It stands in at most one line, which it leaves when it is dropped.
+/// One request's position. It leaves its lines when it is dropped.
+///
+/// It keeps its turn in a line while it waits in one of a later rank, or it might never find both
+/// free. It keeps none the other way round, so a client's own limit never blocks a shared line.
 pub(crate) struct Waiter<'a> {
     queue: &'a SlotQueue,
     /// Its number in the order of arrival.
     number: u64,
-    line: Option<LineId>,
+    /// By rank. It waits in the last.
+    lines: Vec<Demand>,
 }
 
 #[derive(Default)]
@@ -127,7 +134,11 @@ impl SlotQueue {
 
     /// Numbers a request, which does not wait yet.
     pub(crate) fn arrive(&self) -> Waiter<'_> {
-        Waiter { queue: self, number: self.arrivals.fetch_add(1, Ordering::Relaxed), line: None }
+        Waiter {
+            queue: self,
+            number: self.arrivals.fetch_add(1, Ordering::Relaxed),
+            lines: Vec::new(),
+        }
     }
 
     /// The number of requests that wait.
@@ -158,7 +169,10 @@ impl Waiter<'_> {
     /// Whether the request would overtake an older one if it tried to take these slots now.
     pub(crate) fn must_yield(&self, demand: Demand) -> bool {
         let mut state = self.queue.state.lock();
-        let line = state.lines.get_mut(&demand.line).filter(|_| self.line != Some(demand.line));
+        let line = state
+            .lines
+            .get_mut(&demand.line)
+            .filter(|_| self.lines.iter().all(|it| it.line != demand.line));
         let Some(line) = line.filter(|it| it.has_older(self.number)) else { return false };
         let spare = line.spare.checked_sub(demand.slots);
         line.spare = spare.unwrap_or(0);
@@ -201,19 +215,21 @@ impl Waiter<'_> {
         }
     }
 
-    fn join(&mut self, Demand { line: id, slots }: Demand) -> bool {
-        let is_new = self.line != Some(id);
-        if is_new {
+    fn join(&mut self, demand: Demand) -> bool {
+        let Demand { line: id, slots, rank } = demand;
+        while self.lines.last().is_some_and(|it| it.line != id && it.rank >= rank) {
             self.leave();
         }
+        let is_new = self.line() != Some(id);
         let State { lines, waiters } = &mut *self.queue.state.lock();
         if is_new {
             let len = lines.get(&id).map_or(0, |line| line.entries.len()) as u64;
-            if *waiters >= WAITERS_MAX || len >= LINE_LEN_MAX.max(id.limit) {
+            if self.lines.is_empty() && *waiters >= WAITERS_MAX || len >= LINE_LEN_MAX.max(id.limit)
+            {
                 return false;
             }
-            *waiters += 1;
-            self.line = Some(id);
+            *waiters += usize::from(self.lines.is_empty());
+            self.lines.push(demand);
         }
         let since = self.queue.clock.monotonic();
         let line = lines.entry(id).or_insert(Line { entries: BTreeMap::new(), spare: 0, since });
@@ -223,9 +239,9 @@ impl Waiter<'_> {
     }
 
     fn leave(&mut self) {
-        let Some(id) = self.line.take() else { return };
+        let Some(Demand { line: id, .. }) = self.lines.pop() else { return };
         let State { lines, waiters } = &mut *self.queue.state.lock();
-        *waiters -= 1;
+        *waiters -= usize::from(self.lines.is_empty());
         let Some(line) = lines.get_mut(&id) else { return };
         line.entries.remove(&self.number);
         line.wake_first();
@@ -234,9 +250,15 @@ impl Waiter<'_> {
         }
     }
 
+    fn line(&self) -> Option<LineId> {
+        self.lines.last().map(|it| it.line)
+    }
+
     fn role(&self) -> Role {
         let state = self.queue.state.lock();
-        let Some(line) = self.line.and_then(|id| state.lines.get(&id)) else { return Role::Called };
+        let Some(line) = self.line().and_then(|id| state.lines.get(&id)) else {
+            return Role::Called;
+        };
         match line.entries.get(&self.number).filter(|own| !own.is_called) {
             None => Role::Called,
             Some(_) if line.entries.range(..self.number).all(|(_, older)| older.is_called) => {
@@ -247,13 +269,15 @@ impl Waiter<'_> {
     }
 
     fn with_line<R>(&self, act: impl FnOnce(&mut Line) -> R) -> Option<R> {
-        self.queue.state.lock().lines.get_mut(&self.line?).map(act)
+        self.queue.state.lock().lines.get_mut(&self.line()?).map(act)
     }
 }
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        self.leave();
+        while !self.lines.is_empty() {
+            self.leave();
+        }
     }
 }
 

@@ -17,7 +17,11 @@ fn queue() -> (SlotQueue, Arc<ManualClock>) {
 }
 
 fn demand(key: u64, slots: u64) -> Demand {
-    Demand { line: LineId { key: Key::from_halves(key, 0), limit: 10 }, slots }
+    Demand {
+        line: LineId { key: Key::from_halves(key, 0), limit: 10 },
+        slots,
+        rank: Default::default(),
+    }
 }
 
 fn line_up<'a>(queue: &'a SlotQueue, slots: &[u64]) -> Vec<Waiter<'a>> {
@@ -49,7 +53,7 @@ fn newcomers_get_only_spare_slots() {
     let (queue, _) = queue();
     let all = line_up(&queue, &[2]);
     let yields = |demand| queue.arrive().must_yield(demand);
-    let larger_quota = Demand { line: LineId { limit: 11, ..demand(0, 1).line }, slots: 1 };
+    let larger_quota = Demand { line: LineId { limit: 11, ..demand(0, 1).line }, ..demand(0, 1) };
     assert_eq!([demand(0, 1), demand(1, 1), larger_quota].map(yields), [true, false, false]);
     call(&all, 4);
     assert_eq!([demand(0, 1); 3].map(yields), [false, false, true]);

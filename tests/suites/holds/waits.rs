@@ -147,3 +147,18 @@ async fn no_waiter_outlasts_caller_or_node() -> anyhow::Result<()> {
     ensure!(status(&mut waiter).await? == 429);
     Ok(())
 }
+
+#[tokio::test]
+async fn blocked_waiter_is_never_forwarded() -> anyhow::Result<()> {
+    let model = Model::start().await?;
+    let node = Tollgate::builder().node("data_dir: data").edge("");
+    let node = node.sections(&sections(model.address)).start().await?;
+    let (_, _running) = open(node.edge_addr()?, "/").await?;
+    let mut waiter = send(node.edge_addr()?, "/", "json").await?;
+    wait_waiters(node.admin_addr(), 1).await?;
+    node.run_json(&["blocks", "create", "--ip", "127.0.0.1", "--reason", "test"])?;
+    model.finish();
+    ensure!(status(&mut waiter).await? == 403);
+    ensure!(remaining(node.http_addr(), "calls").await? == 999);
+    Ok(())
+}

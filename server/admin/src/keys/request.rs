@@ -119,7 +119,9 @@ impl<'a> KeyValidator<'a> {
         let mut networks = Vec::new();
         for text in texts {
             self.check_level("allow_from")?;
-            let network = parse_network(text).ok_or_else(|| {
+            // Its prefix would cut off the whole IPv4 address.
+            let is_mapped = |it: &IpNet| it.addr().to_canonical() != it.addr();
+            let network = parse_network(text).filter(|it| !is_mapped(it)).ok_or_else(|| {
                 ApiError::bad_request(format!(
                     "invalid `allow_from` entry `{}`: expected an address or a network, such as \
                      `192.0.2.0/24`",

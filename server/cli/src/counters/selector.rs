@@ -1,6 +1,9 @@
 //! Selects one counter by its key, or by its label as the tables print it.
 
+use std::net::Ipv6Addr;
+
 use clap::Args;
+use ipnet::Ipv6Net;
 use tollgate_admin_api::op;
 use tollgate_admin_api::query::parse_key;
 use tollgate_admin_api::view::Counters;
@@ -22,9 +25,14 @@ pub(super) struct CounterSelector {
 }
 
 impl CounterSelector {
-    /// The key or label. A label needs no quotes in a shell.
+    /// The key or label. A label needs no quotes in a shell, and `ip` can be any address of a /64.
     pub(super) fn text(&self) -> String {
-        self.words.join(" ")
+        let counted = |word: &str| {
+            let address = word.strip_prefix("ip=")?.parse::<Ipv6Addr>().ok()?;
+            Some(format!("ip={}", Ipv6Net::new(address, 64).ok()?.trunc()))
+        };
+        let words = self.words.iter().flat_map(|words| words.split(' '));
+        Vec::from_iter(words.map(|word| counted(word).unwrap_or_else(|| word.to_owned()))).join(" ")
     }
 
     /// The counter's key.
@@ -63,6 +71,12 @@ mod tests {
     use tollgate_admin_api::view::CounterRow;
 
     use super::*;
+
+    #[test]
+    fn address_selects_its_network() {
+        let selector = CounterSelector { words: vec!["logins ip=2001:db8::4".to_owned()] };
+        assert_eq!(selector.text(), "logins ip=2001:db8::/64");
+    }
 
     #[test]
     fn label_selects_exactly_one_counter() {

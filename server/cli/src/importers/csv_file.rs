@@ -8,7 +8,7 @@ use tollgate_config::{Issue, Issues, Report, did_you_mean, excerpt};
 
 use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata};
 use super::missing::may_be_missing;
-use super::restriction::{Restriction, Validity};
+use super::restriction::{Restriction, Validity, networks};
 use super::text_file::read_text;
 
 /// Bytes of a file.
@@ -112,6 +112,7 @@ impl OtherColumn<'_> {
     fn note(&self) -> String {
         let effect = match self.restriction {
             Some(Restriction::Expiry) => "is imported as each key's expiry time".to_owned(),
+            Some(Restriction::Addresses) => "is imported as each key's networks".to_owned(),
             Some(_) => "is only used to skip inactive keys".to_owned(),
             None => match did_you_mean(self.heading, HEADINGS) {
                 Some(help) => format!("is ignored; {help}"),
@@ -160,9 +161,14 @@ fn restrict(
             Ok(Validity::Active) => {}
             Ok(Validity::ActiveFor(seconds)) => key.expire_within(seconds),
             Ok(Validity::Blocked) if *restriction == Some(Restriction::Addresses) => {
-                inactive = Some(format!(
-                    "column `{heading}` restricts the key to IP addresses, which is not supported"
-                ));
+                match networks(value).filter(|_| key.metadata.allow_from.is_empty()) {
+                    Some(networks) => key.metadata.allow_from = networks,
+                    None => {
+                        inactive = Some(format!(
+                            "column `{heading}` must be the row's only list of addresses and networks"
+                        ));
+                    }
+                }
             }
             Ok(Validity::Blocked) => {
                 inactive = Some(format!("column `{heading}` marks the key as inactive"));

@@ -266,3 +266,15 @@ fn oversized_file_or_stream_is_refused() {
     assert!(csv_keys(file.path(), false, NOW).unwrap_err().to_string().contains("512 MiB"));
     assert!(read_text(Path::new("/dev/zero"), 1 << 20).unwrap_err().contains("1 MiB"));
 }
+
+#[test]
+fn networks_stay_with_their_key() {
+    for heading in ["allow_from", "Allowed IPs", "networks"] {
+        let text = format!(
+            "key,client,{heading}\nsecret-1,a,\"10.0.0.0/8, ::1\"\nsecret-2,b,office\nsecret-3,c,\n"
+        );
+        let keys = read(text.as_bytes()).unwrap().keys;
+        let networks = keys.iter().map(|it| it.metadata.to_request("").allow_from.join(" "));
+        assert_eq!(Vec::from_iter(networks), ["10.0.0.0/8 ::1", ""]);
+    }
+}

@@ -150,15 +150,27 @@ pub(crate) struct KeyMetadata {
     pub(crate) roles: Vec<String>,
     pub(crate) scopes: Vec<String>,
     pub(crate) expires_seconds: u64,
+    pub(crate) allow_from: Vec<String>,
 }
 
 impl KeyMetadata {
     /// The attributes as the admin API takes them.
     pub(crate) fn to_request(&self, default_tier: &str) -> CreateKeyRequest {
-        let Self { client, name, user, tier, roles, scopes, expires_seconds } = self.clone();
+        let Self { client, name, user, tier, roles, scopes, expires_seconds, allow_from } =
+            self.clone();
         let tier = if tier.is_empty() { default_tier.to_owned() } else { tier };
         let rest = CreateKeyRequest::default();
-        CreateKeyRequest { client, name, user, tier, roles, scopes, expires_seconds, ..rest }
+        CreateKeyRequest {
+            client,
+            name,
+            user,
+            tier,
+            roles,
+            scopes,
+            expires_seconds,
+            allow_from,
+            ..rest
+        }
     }
 
     /// Appends the client's name to an error message.

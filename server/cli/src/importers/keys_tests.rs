@@ -24,6 +24,7 @@ consumers:
     acls: [{group: writers}]
     plugins: [{name: rate-limiting, config: {minute: 5}}]
   - username: beta
+    plugins: [{name: ip-restriction, config: {allow: [10.0.0.0/8]}}]
 keyauth_credentials:
   - {consumer: beta, key: secret-3}
   - {consumer: gamma, key: secret-4}
@@ -45,6 +46,7 @@ fn kong_consumers_import_keys_and_groups() {
     ];
     assert_eq!(found, expected);
     assert_eq!([0, 1, 2].map(|at| keys[at].metadata.expires_seconds), [0, 60, 0]);
+    assert_eq!([0, 2].map(|at| keys[at].metadata.allow_from.concat()), ["", "10.0.0.0/8"]);
     let notes = notes.join("\n");
     assert!(
         ["rate-limiting", "`ttl`", "`gamma`"].iter().all(|part| notes.contains(part)),

@@ -215,6 +215,11 @@ impl<'a> KongReader<'a> {
                 *at..at + 1,
             ),
         };
+        let networks = plugin.networks();
+        for consumer in self.consumers[members.clone()].iter_mut().filter(|_| !networks.is_empty())
+        {
+            consumer.metadata.allow_from.extend_from_slice(&networks);
+        }
         for consumer in self.consumers[members].iter_mut().filter(|_| plugin.may_block()) {
             if plugin.blocks(&consumer.groups, &consumer.metadata.roles, acls) {
                 consumer.blocked =

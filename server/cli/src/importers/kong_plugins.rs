@@ -4,6 +4,7 @@ use tollgate_config::{Document, KeyPath};
 
 use super::Field;
 
+const IP_RESTRICTION: &str = "ip-restriction";
 const TERMINATION: &str = "request-termination";
 pub(super) const ACL: &str = "acl";
 
@@ -134,11 +135,21 @@ impl<'a> Plugin<'a> {
         if own.is_present() { own } else { self.shared.get(name) }
     }
 
+    /// The networks to which the plugin confines one consumer.
+    pub(super) fn networks(&self) -> Vec<String> {
+        let is_own = matches!(self.scope, Scope::Nested(_) | Scope::Consumer(_));
+        let lists = ALLOW.into_iter().filter(|_| is_own && self.is_enabled(IP_RESTRICTION));
+        lists.flat_map(|name| self.config(name).list()).map(Field::scalar).collect()
+    }
+
     /// The plugin's replacement in Tollgate, as the end of a sentence.
     pub(super) fn help(&self) -> &'static str {
         match (self.name, &self.scope) {
             (name, Scope::Nested(_) | Scope::Consumer(_)) if name.starts_with("rate-limiting") => {
                 "; set a client's own quota with `tollgate keys update ID --limit LIMIT=RATE`"
+            }
+            (IP_RESTRICTION, Scope::Nested(_) | Scope::Consumer(_)) => {
+                "; its keys get its `allow` list as their networks, but not its `deny` list"
             }
             (ACL, _) => {
                 "; ACL groups become roles, so check `identity.roles` in each route's `allow`"

@@ -3,6 +3,9 @@
 //! They have no counterpart in an import, but ignoring one would turn a blocked or expired key into
 //! an active one. Fields are recognized by name, in any case and with any separators.
 
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 use time::format_description::well_known::Iso8601;
 use time::{Date, OffsetDateTime, PrimitiveDateTime};
 
@@ -27,6 +30,10 @@ const BLOCKING: [&str; 13] = [
     "cancelled",
     "canceled",
 ];
+
+/// Parts of the names of fields that list a key's networks.
+const ADDRESSES: [&str; 6] =
+    ["allowfrom", "allowedip", "allowedcidr", "allowednetwork", "ipallowlist", "ipwhitelist"];
 
 /// Further values of a status that block a key.
 const BLOCKING_STATES: [&str; 4] = ["pending", "rejected", "terminated", "closed"];
@@ -53,7 +60,7 @@ pub(super) enum Restriction {
     Expiry,
     /// The field is the time before which the key does not work.
     Start,
-    /// The field lists the only addresses from which the key works, which a key here cannot say.
+    /// The field lists the only addresses from which the key works.
     Addresses,
 }
 
@@ -88,7 +95,7 @@ impl Restriction {
             Some(Self::Expiry)
         } else if ["validfrom", "notbefore", "nbf", "startdate", "startsat"].contains(&name) {
             Some(Self::Start)
-        } else if ["allowedip", "allowedcidr", "ipallowlist", "ipwhitelist"].iter().any(is_part) {
+        } else if ADDRESSES.iter().any(is_part) || name == "networks" {
             Some(Self::Addresses)
         } else {
             (name.ends_with("status") || name.ends_with("state")).then_some(Self::PossibleState)
@@ -127,6 +134,15 @@ impl Validity {
             left => Self::ActiveFor(left),
         }
     }
+}
+
+/// The addresses and networks of a list, also in JSON; `None` if it is empty or has anything else.
+pub(super) fn networks(list: &str) -> Option<Vec<String>> {
+    let words = list.split(|sign: char| sign.is_whitespace() || ",;[]{}\"'".contains(sign));
+    let all: Vec<_> = words.filter(|word| !word.is_empty()).map(str::to_owned).collect();
+    let is_network =
+        |word: &String| word.parse::<IpNet>().is_ok() || word.parse::<IpAddr>().is_ok();
+    (!all.is_empty() && all.iter().all(is_network)).then_some(all)
 }
 
 /// Parses a Unix time in seconds, or a date of ISO 8601 with an optional time and offset.

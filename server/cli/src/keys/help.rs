@@ -106,7 +106,8 @@ or tabs as delimiters, in UTF-8 or UTF-16. It can have up to 1,000,000 keys and
 
 Other columns are ignored with a note, unless they restrict a key. A row is
 skipped if a column such as `status`, `enabled`, `revoked` or `deleted_at` marks
-it as inactive, if `not_before` is in the future, or if it has `allowed_ips`.
+it as inactive, or if `not_before` is in the future. A column such as
+`allow_from` or `allowed_ips` sets the key's networks.
 A column such as `expires_at` or `valid_until` sets the expiry, as a date (UTC
 unless it has an offset) or a Unix time in seconds.
 
@@ -117,9 +118,10 @@ In a spreadsheet, format the key column as text: a number loses its leading
 zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.
 
 From Kong's declarative configuration, the command imports consumers with their
-`keyauth_credentials`, and ACL groups as roles. It skips the keys of a consumer
-that `request-termination` or a global `acl` plugin blocks. A `ttl` counts from
-the key's `created_at`, or else from now; a Unix time in it is the expiry.
+`keyauth_credentials`, ACL groups as roles, and the `allow` list of a consumer's
+`ip-restriction` as networks. It skips the keys of a consumer that
+`request-termination` or a global `acl` plugin blocks. A `ttl` counts from the
+key's `created_at`, or else from now; a Unix time in it is the expiry.
 
 Expired keys are skipped. Notes on standard error name each skipped key and
 setting. An import never changes or blocks a key that the node already has.

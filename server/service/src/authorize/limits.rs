@@ -26,9 +26,7 @@ use super::preview::PreviewLog;
 use super::queue::{Place, Queue};
 use super::step::{Asker, Step};
 use crate::backlog::BillGuard;
-use crate::decide::{
-    CallOptions, CheckResult, DecideError, Decider, HoldRequest, Receipt, Tightest,
-};
+use crate::decide::{CallOptions, CheckResult, DecideError, Decider, Receipt, Tightest};
 use crate::snapshot::{ActiveConfig, Authorization};
 
 /// The limits that apply to one request.
@@ -128,7 +126,10 @@ impl<'a> RequestLimits<'a> {
             None => self.charge(limits, limits.limits, result).await,
             Some(previous) => out_of_line(|| self.charge_previous(previous, limits, result)).await,
         }
-        if matches!(result.denied, Some(LimitDenial::Unavailable(_))) && allowed.fails_open() {
+        // A missing feature level is no outage, and would switch the limits off for good.
+        if matches!(result.denied, Some(LimitDenial::Unavailable(error)) if error != DecideError::FeatureLevel)
+            && allowed.fails_open()
+        {
             *result = LimitResult { is_degraded: true, ..LimitResult::default() };
         }
         if let Some(place) = result.place.take() {
@@ -209,19 +210,13 @@ impl<'a> RequestLimits<'a> {
         let mut previewed;
         let checked = match self.preview {
             None if matched.held == 0 => decider.check(active, &request, options).await,
-            None => {
-                let hold =
-                    HoldRequest { id: self.asker.hold(self.request), descriptors: matched.held };
-                let admitted = if applied().any(RouteLimit::waits_for_slots) {
-                    out_of_line(|| self.admit_in_turn(&request, hold, options)).await
-                } else {
-                    out_of_line(|| decider.admit(active, &request, hold, options)).await
-                };
-                admitted.map(|(checked, id)| {
+            None => match out_of_line(|| self.admit(identity, &request, &matched, options)).await {
+                Ok(admitted) => admitted.map(|(checked, id)| {
                     result.ticket = id.map(|id| matched.ticket(id, &input));
                     checked
-                })
-            }
+                }),
+                Err(reason) => return result.withdraw(reason, bill),
+            },
             Some(log) => {
                 previewed = descriptors.clone();
                 out_of_line(|| log.preview(decider, active, &mut previewed, options)).await

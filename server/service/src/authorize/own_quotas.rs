@@ -99,7 +99,9 @@ fn resource(
 ) -> Resource {
     let (quota, limit) = (&operation.quota, status.current.map(|current| current.quota.burst()));
     let reset_after = outcome.map(|it| it.reset_after).or(status.current.map(|it| it.reset_after));
-    let reset = reset_after.filter(|_| quota.length().is_some()).map(|after| now.plus(after));
+    let ban = outcome.and_then(|it| it.retry_after).filter(|_| quota.bans());
+    let reset =
+        reset_after.max(ban).filter(|_| quota.length().is_some()).map(|after| now.plus(after));
     let bucket = quota.is_metered.then(|| ledger.bucket(operation.key)).flatten();
     let windows = bucket.and_then(|it| Some(it.account()?.history().windows)).unwrap_or_default();
     let total =

@@ -17,6 +17,7 @@ use tollgate_proto::agent::RECORDS_MAX;
 use tollgate_registry::{RecordCache, Registry};
 
 use super::{Authorization, AuthzService};
+use crate::decide::Decider;
 
 /// The reasons for which an open request ends.
 pub const WITHDRAWALS: [ErrorCode; 11] = [
@@ -61,7 +62,7 @@ impl AuthzService {
     ) -> Vec<Option<ErrorCode>> {
         let authorization = &self.snapshot().authorization;
         let now = self.decider.ledger().time_range().latest;
-        let mut found = self.check_records(authorization, requests).await;
+        let mut found = check_records(&self.decider, authorization, requests).await;
         let mut calls = Vec::new();
         for (index, (request, reason)) in requests.iter().zip(&found).enumerate() {
             let Some(identity) = request.identity.filter(|_| reason.is_none()) else { continue };
@@ -77,33 +78,34 @@ impl AuthzService {
         }
         found
     }
+}
 
-    async fn check_records(
-        &self,
-        authorization: &Authorization,
-        requests: &[Admitted<'_>],
-    ) -> Vec<Option<ErrorCode>> {
-        let Some(registry) = authorization.clients.as_deref().filter(|it| !it.is_fenced()) else {
-            return Vec::new();
-        };
-        let now = self.decider.ledger().time_range().earliest;
-        let check = async || {
-            let reasons = requests.iter().map(|it| it.withdrawal(authorization, registry, now));
-            reasons.collect::<Vec<_>>()
-        };
-        let (reasons, mut missing) = RecordCache::track_misses(check()).await;
-        if missing.records.is_empty() {
-            return reasons;
-        }
-        // Only an agent misses records. The next recheck fetches those beyond the bound.
-        missing.records.truncate(RECORDS_MAX);
-        if let Some((nodes, cache)) = self.decider.nodes().zip(registry.record_cache())
-            && let Ok(response) = nodes.read_records(&missing, nodes.timeout(None)).await
-        {
-            cache.store(&missing, &response);
-        }
-        RecordCache::track_misses(check()).await.0
+/// The reasons that need no issuer. Empty if the records are unavailable.
+pub(super) async fn check_records(
+    decider: &Decider,
+    authorization: &Authorization,
+    requests: &[Admitted<'_>],
+) -> Vec<Option<ErrorCode>> {
+    let Some(registry) = authorization.clients.as_deref().filter(|it| !it.is_fenced()) else {
+        return Vec::new();
+    };
+    let now = decider.ledger().time_range().earliest;
+    let check = async || {
+        let reasons = requests.iter().map(|it| it.withdrawal(authorization, registry, now));
+        reasons.collect::<Vec<_>>()
+    };
+    let (reasons, mut missing) = RecordCache::track_misses(check()).await;
+    if missing.records.is_empty() {
+        return reasons;
     }
+    // Only an agent misses records. The next recheck fetches those beyond the bound.
+    missing.records.truncate(RECORDS_MAX);
+    if let Some((nodes, cache)) = decider.nodes().zip(registry.record_cache())
+        && let Ok(response) = nodes.read_records(&missing, nodes.timeout(None)).await
+    {
+        cache.store(&missing, &response);
+    }
+    RecordCache::track_misses(check()).await.0
 }
 
 impl Admitted<'_> {

@@ -26,12 +26,15 @@ const FILE: &str = "
 limits:
   slots: {concurrent: 1, wait: 2s}
   fleet: {concurrent: 1, wait: 2s, status: 503}
+  own: {by: [method], concurrent: 1, wait: 2s}
   calls: {limit: 9, window: 365d}
   closed: {limit: 0, window: 365d}
 routes:
   - {id: one, match: {path: /one}, auth: none, limits: [calls, slots]}
   - {id: fleet, match: {path: /fleet}, auth: none, limits: [fleet]}
   - {id: both, match: {path: /both}, auth: none, limits: [slots, fleet]}
+  - {id: own, match: {path: /own}, auth: none, limits: [own]}
+  - {id: shared-first, match: {path: /shared-first}, auth: none, limits: [fleet, own]}
   - {id: large, match: {path: /large}, auth: none, limits: [{name: slots, cost: '1 + 1'}]}
   - {id: closed, match: {path: /closed}, auth: none, limits: [slots, closed]}";
 
@@ -188,17 +191,27 @@ async fn callers_patience_bounds_the_wait() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiter_holds_no_slot_of_another_limit() {
+async fn waiter_for_two_limits_keeps_its_turn() {
     let node = Node::new();
     let (one, fleet) = (node.get("/one").await, node.get("/fleet").await);
     let mut both = node.queue("/both", &[]).await;
     node.end(&one);
     assert!(timeout(MS * 50, &mut both).await.is_err());
-    let one = node.get("/one").await;
-    assert_eq!((one.status, one.took), (200, Duration::ZERO));
-    node.end(&one);
+    let later = node.queue("/one", &[]).await;
     node.end(&fleet);
-    assert_eq!(both.await.unwrap().status, 200);
+    node.end(&both.await.unwrap());
+    assert_eq!((later.await.unwrap().status, node.0.decider.slot_queue().waiters()), (200, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_limit_blocks_no_shared_line() {
+    let node = Node::new();
+    let fleet = node.get("/fleet").await;
+    let mut both = node.queue("/shared-first", &[]).await;
+    node.get("/own").await;
+    node.end(&fleet);
+    assert!(timeout(MS * 50, &mut both).await.is_err());
+    assert_eq!(node.get("/fleet").await.took, Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,25 +3,47 @@
 
 use std::time::Duration;
 
-use tollgate_auth::{Denial, EDGE_KEY, reasons};
+use tollgate_auth::{Denial, EDGE_KEY, Identity, reasons};
 use tollgate_core::descriptor::Request;
-use tollgate_core::key::ReservationId;
+use tollgate_core::error_code::ErrorCode;
+use tollgate_runtime::boxed::out_of_line;
 
 use super::context_keys::{SLOT_WAIT_KEY, TIMEOUT_KEY};
 use super::limit_result::{LimitDenial, LimitResult};
 use super::limits::RequestLimits;
+use super::matched_limits::MatchedLimits;
 use super::queue::{Place, time_to_wait};
+use super::recheck::{Admitted, check_records};
 use crate::backlog::BillGuard;
-use crate::decide::{CallOptions, CheckResult, DecideError, HoldRequest};
+use crate::decide::{Admission, CallOptions, CheckResult, DecideError, HoldRequest};
 
 impl<'a> RequestLimits<'a> {
-    /// Admits a request of which a concurrency limit has a `wait`.
-    pub(super) async fn admit_in_turn<'r>(
+    /// Admits a request that holds slots or estimates. Fails with the reason if its access is
+    /// withdrawn while it waits for slots.
+    pub(super) async fn admit<'r>(
         &self,
+        identity: &Identity,
+        request: &Request<'r>,
+        matched: &MatchedLimits<'_>,
+        options: CallOptions,
+    ) -> Result<Admission<'r>, ErrorCode>
+    where
+        'a: 'r,
+    {
+        let hold = HoldRequest { id: self.asker.hold(self.request), descriptors: matched.held };
+        if matched.applied.iter().any(|it| it.limit.waits_for_slots()) {
+            return out_of_line(|| self.admit_in_turn(identity, request, hold, options)).await;
+        }
+        Ok(self.decider.admit(self.active, request, hold, options).await)
+    }
+
+    async fn admit_in_turn<'r>(
+        &self,
+        identity: &Identity,
         request: &Request<'r>,
         hold: HoldRequest,
         options: CallOptions,
-    ) -> Result<(CheckResult<'r>, Option<ReservationId>), DecideError>
+    ) -> Result<Admission<'r>, ErrorCode>
     where
         'a: 'r,
     {
@@ -38,7 +60,14 @@ impl<'a> RequestLimits<'a> {
         let now = self.decider.clock().monotonic();
         let left = self.deadline.map(|deadline| deadline.since(now)).or_else(|| time(TIMEOUT_KEY));
         let wait_max = offered.min(time_to_wait(left.unwrap_or(Duration::MAX)).unwrap_or_default());
-        self.decider.admit_in_turn(self.active, request, hold, options, wait_max).await
+        let (identity, address) = (Some(identity), self.request.source);
+        let caller = [Admitted { identity, address, closes_on_expiry: false }];
+        let recheck = || async {
+            let newest = self.decider.snapshot();
+            let found = check_records(self.decider, &newest.authorization, &caller).await;
+            found.into_iter().flatten().next()
+        };
+        self.decider.admit_in_turn(self.active, request, hold, options, wait_max, recheck).await
     }
 
     /// `None` for a standalone edge, which has a queue of its own.
@@ -62,6 +91,15 @@ impl<'a> RequestLimits<'a> {
 }
 
 impl LimitResult<'_> {
+    /// Denies a request whose access was withdrawn while it waited, and so has spent nothing.
+    #[cold]
+    pub(super) fn withdraw(&mut self, reason: ErrorCode, bill: Option<BillGuard>) {
+        if let Some(bill) = bill {
+            bill.close();
+        }
+        self.denied = Some(LimitDenial::Refused(Denial::new(reason).into()));
+    }
+
     /// Closes the bill of a request whose outcome is known. That of a queued one stays open.
     #[inline]
     pub(super) fn take_bill(

@@ -53,7 +53,7 @@ use self::reporter::Reporter;
 pub use self::reporter::{CallSource, Tightest};
 pub use self::reserve::{ReserveError, ReserveResult};
 pub use self::settle::{SettleError, Settlement};
-pub use self::slot_wait::Shortage;
+pub use self::slot_wait::{Admission, Shortage};
 use crate::agent_census::AgentCensus;
 use crate::backlog::Backlog;
 pub use crate::ledger::DecideError;

@@ -6,12 +6,14 @@
 //! The tries of a decision with an ID are its consecutive steps. Another attempt of that decision
 //! passes through the stored denials, and so finds the try that was admitted.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_core::bucket::Outcome;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Descriptor, Request};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::key::ReservationId;
 use tollgate_core::limit::Limit;
 use tollgate_core::plan::{Item, Operation, Plan};
@@ -27,6 +29,9 @@ const STEP_MAX: u8 = u8::MAX / 2;
 
 /// The `Retry-After` of any denial for lack of a slot.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// The result of an admission, with the ID of its holds.
+pub type Admission<'a> = Result<(CheckResult<'a>, Option<ReservationId>), DecideError>;
 
 /// The ledger has denied an admission only for slots that are worth waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,15 +73,16 @@ impl Decider {
     /// Like [`Self::admit`], but waits for slots as long as their limits and `wait_max` allow.
     ///
     /// # Errors
-    /// [`DecideError`], as for [`Self::check`].
-    pub async fn admit_in_turn<'a>(
+    /// The reason for which `recheck` has ended the request after a wait.
+    pub async fn admit_in_turn<'a, F: Future<Output = Option<ErrorCode>>>(
         &self,
         active: &'a ActiveConfig,
         request: &Request<'a>,
         hold: HoldRequest,
         mut options: CallOptions,
         wait_max: Duration,
-    ) -> Result<(CheckResult<'a>, Option<ReservationId>), DecideError> {
+        recheck: impl Fn() -> F,
+    ) -> Result<Admission<'a>, ErrorCode> {
         let all = awaited(&options.plan(self, active, request), active);
         let (arrival, delay_max) = (self.clock().monotonic(), options.wait_max);
         let elapsed = || self.clock().monotonic().since(arrival);
@@ -101,8 +107,12 @@ impl Decider {
                     _ => {
                         guard.result = if turn == Turn::Full { "queue_full" } else { "denied" };
                         let plan = options.plan(self, active, request);
-                        return Ok((self.deny_slot(plan, active, awaited), None));
+                        return Ok(Ok((self.deny_slot(plan, active, awaited), None)));
                     }
+                }
+                if let Some(reason) = recheck().await {
+                    guard.result = "denied";
+                    return Err(reason);
                 }
             }
             let has_steps = options.decision.is_none_or(|tag| tag.step < STEP_MAX);
@@ -127,7 +137,7 @@ impl Decider {
         };
         let is_allowed = admitted.as_ref().is_ok_and(|(it, _)| it.decision.overall == Code::Ok);
         guard.result = if is_allowed { "admitted" } else { "denied" };
-        admitted
+        Ok(admitted)
     }
 
     /// Peeks at one counter. If that fails, all waiters try, and get their `on_unavailable`.
@@ -183,11 +193,17 @@ fn awaited(plan: &Plan<'_>, active: &ActiveConfig) -> Vec<Awaited> {
         let limit = waiting_limit(operation).filter(|_| !active.responses.modes.shadow)?;
         let Charge::Hits(slots) = operation.charge else { return None };
         let line = LineId { key: operation.key, limit: operation.quota.limit };
-        let demand = Demand { line, slots: slots.max(1) };
+        let demand = Demand {
+            line,
+            slots: slots.max(1),
+            rank: (Reverse(operation.label.entries.len()), descriptor),
+        };
         let (wait, name) = (limit.wait, limit.name.clone());
         Some(Awaited { demand, wait, name, descriptor, operation: range.start })
     };
-    plan.items.iter().enumerate().filter_map(of_item).collect()
+    let mut all: Vec<_> = plan.items.iter().enumerate().filter_map(of_item).collect();
+    all.sort_by_key(|it| it.demand.rank);
+    all
 }
 
 /// The operation's limit, if waiting can get it the slots.
