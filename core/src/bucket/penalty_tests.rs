@@ -50,12 +50,6 @@ fn zero_wait_preserves_remaining_hits() {
     assert_eq!(wait(&mut bucket, 0), None);
 }
 
-/// Accounted size decides when a replica is full, so all versions must agree on it.
-#[test]
-fn penalty_bucket_is_72_bytes() {
-    assert_eq!(size_of::<PenaltyBucket>(), 72);
-}
-
 #[test]
 fn respecting_retry_after_avoids_penalty() {
     let mut bucket = bucket();

@@ -75,7 +75,7 @@ pub fn update_hold(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateR
     // Pairs take locks of their own, which must precede the record of the end.
     let of_pairs = costs.filter(|_| overflow::has_pair(&admission.parts));
     if admission.is_lapsed() {
-        of_pairs.inspect(|costs| overflow::make_way_for_lapsed(state, &mut admission, costs));
+        of_pairs.inspect(|costs| overflow::make_way_for_lapsed(state, &admission, costs));
         record_end(state, &admission);
         return lapse::settle(state, admission, costs);
     }

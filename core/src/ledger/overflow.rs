@@ -109,10 +109,9 @@ fn follow_upgrades(state: &impl LedgerState, admission: &mut Reservation) {
 #[cold]
 pub(super) fn make_way_for_lapsed(
     state: &mut impl LedgerState,
-    admission: &mut Reservation,
+    admission: &Reservation,
     costs: &[FinalCost],
 ) {
-    follow_upgrades(state, admission);
     for at in pairs(&admission.parts) {
         let Some([first, second]) = admission.parts.get(at..at + 2) else { continue };
         let spent = spent(admission, first).saturating_add(spent(admission, second));

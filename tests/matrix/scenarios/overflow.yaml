@@ -3,7 +3,7 @@ needs: overflow
 config:
   limits:
     included: {by: [client], limit: 10, window: year, metered: true, rollover: 50%}
-    prepaid: {by: [client], limit: 0, window: never, status: 402}
+    topped-up: {by: [client], limit: 0, window: never, status: 402}
     bundled: {by: [client], limit: 2, window: year}
     overage: {by: [client], limit: 3, window: year, metered: true}
     full-speed: {by: [client], limit: 1, window: year}
@@ -14,19 +14,19 @@ config:
     divided: {auth: users, upstream: model, limits: [{name: first-tokens, else: further-tokens, usage: openai_chat, reserve: 15}]}
     gone-divided: {auth: users, upstream: gone, limits: [{name: first-tokens, else: further-tokens, cost: 25}]}
     gone-bundled: {auth: users, upstream: gone, limits: [{name: bundled, else: overage, cost: 2}]}
-    included: {auth: keys, limits: [{name: included, else: prepaid, cost: 4}]}
+    included: {auth: keys, limits: [{name: included, else: topped-up, cost: 4}]}
     bundled: {auth: keys, limits: [{name: bundled, else: overage}]}
     throttled: {auth: keys, limits: [{name: full-speed, else: throttled}]}
 steps:
   - {change: keys create --client overflowing, save: key}
-  - {request: /included, key: key, expect: {status: 200, left: {included: 6, prepaid: 0}, x-ratelimit-remaining: 6}}
-  - {request: /included, key: key, expect: {status: 200, left: {included: 2, prepaid: 0}}}
+  - {request: /included, key: key, expect: {status: 200, left: {included: 6, topped-up: 0}, x-ratelimit-remaining: 6}}
+  - {request: /included, key: key, expect: {status: 200, left: {included: 2, topped-up: 0}}}
   - {request: /included, key: key, times: 2, expect: {status: 402, retry-after: "*"}}
-  - {change: credits add prepaid 7 --client overflowing --id payment, expect: {balance: 7}}
-  - {request: /included, key: key, expect: {status: 200, left: {included: 0, prepaid: 5}, x-ratelimit-remaining: 5}}
-  - {request: /included, key: key, expect: {status: 200, left: {included: 0, prepaid: 1}}}
+  - {change: credits add topped-up 7 --client overflowing --id payment, expect: {balance: 7}}
+  - {request: /included, key: key, expect: {status: 200, left: {included: 0, topped-up: 5}, x-ratelimit-remaining: 5}}
+  - {request: /included, key: key, expect: {status: 200, left: {included: 0, topped-up: 1}}}
   - {show: usage --period all --client overflowing, expect: {totals: [{limit: included, used: 10}]}}
-  - {show: usage --balances --client overflowing, expect: {balances: [{limit: prepaid, balance: 1, spent: 6}]}}
+  - {show: usage --balances --client overflowing, expect: {balances: [{limit: topped-up, balance: 1, spent: 6}]}}
   - {request: /bundled, key: key, times: 5, expect: {status: 200}}
   - {request: /bundled, key: key, times: 2, expect: {status: 429}}
   - {show: usage --period all --client overflowing --limit overage, expect: {totals: [{used: 3}]}}

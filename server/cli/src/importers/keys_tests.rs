@@ -24,11 +24,11 @@ consumers:
     acls: [{group: writers}]
     plugins: [{name: rate-limiting, config: {minute: 5}}]
   - username: beta
-    plugins: [{name: ip-restriction, config: {allow: [10.0.0.0/8]}}]
 keyauth_credentials:
   - {consumer: beta, key: secret-3}
   - {consumer: gamma, key: secret-4}
 acls: [{consumer: beta, group: readers}]
+plugins: [{name: ip-restriction, consumer: beta, config: {allow: [10.0.0.0/8]}}]
 ";
 
 #[test]

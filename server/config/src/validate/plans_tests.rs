@@ -41,7 +41,6 @@ fn pair_needs_the_same_counting() {
         ("by: [client], rate: 1/s, when: 'true'", "{name: credits, else: a}", "`when`"),
         ("by: [client], rate: 1/s", "{name: a, else: a}", "twice"),
         ("by: [client], rate: 1/s", "{name: a, else: credits}, credits", "twice"),
-        ("by: [client], rate: 1/s", "{name: a, else: ''}", "is empty"),
         ("by: [client], rate: 1/s", "{name: a, else: credit}", "unknown limit"),
     ] {
         let report = parse(&format!("a: {{{keys}}}"), entry).unwrap_err();

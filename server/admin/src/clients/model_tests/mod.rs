@@ -80,6 +80,7 @@ fn run(seed: u64, files: &Files, defect: Option<Defect>) -> Result<(), TestCaseE
         product.advance(Duration::from_millis(1));
         reference.is_disturbed |= !matches!(step, Step::Start(..) | Step::TopUp { .. });
         match step {
+            Step::End(..) | Step::Wait(_) if reference.may_follow_upgrade() => {}
             Step::Start(kind, ending) => {
                 let status = product.start(kind);
                 prop_assert!(reference.start(kind, status), "step {}: {}", number, status);

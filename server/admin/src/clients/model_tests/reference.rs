@@ -158,6 +158,16 @@ impl Reference {
         expected.contains(&status)
     }
 
+    /// Whether a running request may be charged under a higher quota than its own. That depends on
+    /// the limit that holds its estimate, which this ledger does not track.
+    pub(super) fn may_follow_upgrade(&self) -> bool {
+        let holding = || self.running.iter().filter(|it| it.expired.is_none());
+        let quotas = || holding().map(|it| it.file.monthly(it.is_pro));
+        let held: u64 = holding().map(|it| it.kind.estimate()).sum();
+        let highest = quotas().fold(self.latest_quota, u64::max);
+        self.file.overflows && quotas().any(|it| it < highest && self.left(it) < held as i64)
+    }
+
     pub(super) fn end(&mut self, index: usize, ending: Ending) {
         let request = self.running.remove(index);
         let (cost, is_estimated) = request.cost(ending);

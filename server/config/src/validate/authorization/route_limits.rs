@@ -250,10 +250,6 @@ impl<'a> NamedLimits<'a> {
             let mut first = RouteLimit { by, route_when, cost, hold, ..limit.clone() };
             if !entry.otherwise.is_empty() {
                 first.overflow = Overflow::First;
-            } else if field.key("else").is_written() {
-                field
-                    .key("else")
-                    .reject("`else` is empty", "name a second limit, or remove `else`");
             }
             inspect(&field, &first);
             all.push(first.clone());
