@@ -16,7 +16,7 @@ impl Minute {
         Self((time.as_nanos() / NANOS) as u32)
     }
 
-    /// Its first moment.
+    /// The start of the minute.
     pub const fn start(self) -> Wall {
         Wall::from_nanos((self.0 as u64).saturating_mul(NANOS))
     }

@@ -65,7 +65,7 @@ pub struct RouteLimit {
     pub cost: Cost,
     /// Present if a request holds its hits until it ends.
     pub hold: Option<Arc<HoldSettings>>,
-    /// Its place in a pair of adjacent limits. The second has the conditions and the cost of the first.
+    /// The place in a pair of adjacent limits. The second has the first one's conditions and cost.
     pub overflow: Overflow,
     /// The longest time for which a request is queued.
     pub wait: Duration,

@@ -11,12 +11,12 @@
 /// A charge's place in a pair of limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Overflow {
-    /// It stands alone.
+    /// A charge outside any pair.
     #[default]
     None,
-    /// It takes what fits, and the next charge takes the rest.
+    /// Takes the hits that fit. The next charge takes the rest.
     First,
-    /// It takes what the previous charge leaves.
+    /// Takes the hits that the previous charge leaves.
     Second,
 }
 

@@ -61,7 +61,7 @@ impl Portion {
         self.percent().is_none().then_some(self.0.get())
     }
 
-    /// Its hits under this quota, rounded up.
+    /// The portion in hits of this quota, rounded up.
     pub fn of(self, quota: u64) -> u64 {
         let Some(percent) = self.percent() else { return self.0.get() };
         (u128::from(quota) * u128::from(percent)).div_ceil(100).try_into().unwrap_or(u64::MAX)

@@ -12,9 +12,9 @@ use crate::time::Wall;
 /// The counter that a value gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// Its own, which has hits or holds in this window.
+    /// The value's own counter, which has hits or holds in this window.
     Counted,
-    /// Its own, which takes a free place.
+    /// A new counter for the value, which takes a free place.
     New,
     /// The client's counter for all other values.
     Other,

@@ -905,7 +905,7 @@ pub struct Account {
     #[prost(fixed64, repeated, tag = "35")]
     pub top_up_expiries: ::prost::alloc::vec::Vec<u64>,
 }
-/// What a counter has brought into its running window.
+/// The hits that a counter carries into its running window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Rollover {
     #[prost(sint64, tag = "1")]

@@ -87,9 +87,9 @@ pub(crate) enum Turn {
 /// free. It keeps none the other way round, so a client's own limit never blocks a shared line.
 pub(crate) struct Waiter<'a> {
     queue: &'a SlotQueue,
-    /// Its number in the order of arrival.
+    /// The request's number in the order of arrival.
     number: u64,
-    /// By rank. It waits in the last.
+    /// Sorted by rank. The request waits in the last one.
     lines: Vec<Demand>,
 }
 
@@ -115,7 +115,7 @@ struct Entry {
 
 enum Role {
     Called,
-    /// It polls after this pause.
+    /// The first in the line, which polls after this pause.
     First(Duration),
     Behind(Arc<Notify>),
 }

@@ -13,14 +13,14 @@ use crate::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
 /// The mean length of a month, by which idle ones are counted.
 const MONTH_NANOS: u64 = 2_629_746 * NANOS_PER_SECOND;
 
-/// What a counter has brought into its running window.
+/// The hits that a counter carries into its running window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rollover {
     /// The hits that were left, before the cap; negative after an overrun.
     pub unused: i64,
     /// The windows without hits since then.
     pub idle_windows: u64,
-    /// Their quotas, as of the latest hit before them.
+    /// The idle windows' quotas, as of the latest hit before them.
     pub idle_hits: u64,
     /// The cap at that time.
     pub cap: u64,

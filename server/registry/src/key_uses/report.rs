@@ -18,7 +18,7 @@ pub struct KeyUses<'a> {
     since: Option<Wall>,
 }
 
-/// What is known of one key's uses.
+/// The recorded use of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyUse {
     /// The minute of the last recorded use.

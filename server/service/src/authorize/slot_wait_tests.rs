@@ -67,7 +67,7 @@ struct Node(AuthzService);
 struct Response {
     status: u16,
     hold: Option<ReservationId>,
-    /// What remains of `calls`.
+    /// The remaining hits of the limit `calls`.
     left: Option<u64>,
     took: Duration,
 }
