@@ -9,7 +9,7 @@ pub enum Excess {
     #[default]
     Deny,
     /// A token bucket goes into debt for hits that are due within this time, and their caller
-    /// waits until then: [`Quota::delay`].
+    /// waits until then: [`Quota::delay`](super::Quota::delay).
     Queue {
         /// The longest delay, in milliseconds.
         millis: u16,
