@@ -2585,10 +2585,15 @@ pub struct ListApiKeysRequest {
     /// The `next_page_token` of the previous response. Empty for the first page.
     #[prost(string, tag = "5")]
     pub page_token: ::prost::alloc::string::String,
-    /// Only keys that are known to be unused for this many seconds. Nodes up to 0.1.4 ignore this
-    /// field, and return all keys.
-    #[prost(uint32, tag = "6")]
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUnusedApiKeysRequest {
+    /// Only keys that are known to be unused for this many seconds. Required.
+    #[prost(uint32, tag = "1")]
     pub unused_seconds: u32,
+    /// Further filters, and the page.
+    #[prost(message, optional, tag = "2")]
+    pub list: ::core::option::Option<ListApiKeysRequest>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListApiKeysResponse {
@@ -2639,15 +2644,6 @@ pub struct CreateApiKeyRequest {
     /// returns the same key and secret. Nodes up to 48efc3a ignore this field.
     #[prost(string, tag = "10")]
     pub idempotency_key: ::prost::alloc::string::String,
-    /// Notes for operators and expressions. Nodes up to 0.1.4 ignore this field and the next.
-    #[prost(btree_map = "string, string", tag = "11")]
-    pub labels: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-    /// Addresses or networks from which the key is accepted. If empty, all.
-    #[prost(string, repeated, tag = "12")]
-    pub allow_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// An API key with its newly issued secret.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2705,16 +2701,29 @@ pub struct UpdateApiKeyRequest {
     pub status: i32,
     #[prost(bool, tag = "9")]
     pub dry_run: bool,
-    /// Sets these labels and keeps the others. An empty value removes one. Nodes up to 0.1.4 ignore
-    /// this field and the next.
-    #[prost(btree_map = "string, string", tag = "10")]
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateApiKeyLabelsRequest {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Sets these labels and keeps the others. An empty value removes one.
+    #[prost(btree_map = "string, string", tag = "2")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Replaces all networks. An empty list allows every address.
-    #[prost(message, optional, tag = "11")]
-    pub allow_from: ::core::option::Option<Texts>,
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetApiKeyNetworksRequest {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Addresses or networks that replace the key's own. An empty list allows every address.
+    #[prost(string, repeated, tag = "2")]
+    pub allow_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Texts {
@@ -3062,6 +3071,31 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("tollgate.v1.Admin", "ListApiKeys"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the API keys that are known to be unused for some time. Role: viewer.
+        pub async fn list_unused_api_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUnusedApiKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListApiKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Admin/ListUnusedApiKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Admin", "ListUnusedApiKeys"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns one API key. Role: viewer.
         pub async fn get_api_key(
             &mut self,
@@ -3150,6 +3184,51 @@ pub mod admin_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tollgate.v1.Admin", "UpdateApiKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets or removes labels of an API key. Role: operator. Logs an audit event.
+        pub async fn update_api_key_labels(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateApiKeyLabelsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ApiKey>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Admin/UpdateApiKeyLabels",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Admin", "UpdateApiKeyLabels"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the networks from which an API key is accepted. Call it before you hand out the secret.
+        /// Role: operator. Logs an audit event.
+        pub async fn set_api_key_networks(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetApiKeyNetworksRequest>,
+        ) -> std::result::Result<tonic::Response<super::ApiKey>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tollgate.v1.Admin/SetApiKeyNetworks",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tollgate.v1.Admin", "SetApiKeyNetworks"));
             self.inner.unary(req, path, codec).await
         }
         /// Deletes an API key and returns its last state. Role: operator. Logs an audit event.
@@ -3262,6 +3341,14 @@ pub mod admin_server {
             tonic::Response<super::ListApiKeysResponse>,
             tonic::Status,
         >;
+        /// Lists the API keys that are known to be unused for some time. Role: viewer.
+        async fn list_unused_api_keys(
+            &self,
+            request: tonic::Request<super::ListUnusedApiKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListApiKeysResponse>,
+            tonic::Status,
+        >;
         /// Returns one API key. Role: viewer.
         async fn get_api_key(
             &self,
@@ -3283,6 +3370,17 @@ pub mod admin_server {
         async fn update_api_key(
             &self,
             request: tonic::Request<super::UpdateApiKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ApiKey>, tonic::Status>;
+        /// Sets or removes labels of an API key. Role: operator. Logs an audit event.
+        async fn update_api_key_labels(
+            &self,
+            request: tonic::Request<super::UpdateApiKeyLabelsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ApiKey>, tonic::Status>;
+        /// Sets the networks from which an API key is accepted. Call it before you hand out the secret.
+        /// Role: operator. Logs an audit event.
+        async fn set_api_key_networks(
+            &self,
+            request: tonic::Request<super::SetApiKeyNetworksRequest>,
         ) -> std::result::Result<tonic::Response<super::ApiKey>, tonic::Status>;
         /// Deletes an API key and returns its last state. Role: operator. Logs an audit event.
         async fn forget_api_key(
@@ -3680,6 +3778,51 @@ pub mod admin_server {
                     };
                     Box::pin(fut)
                 }
+                "/tollgate.v1.Admin/ListUnusedApiKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUnusedApiKeysSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::ListUnusedApiKeysRequest>
+                    for ListUnusedApiKeysSvc<T> {
+                        type Response = super::ListApiKeysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListUnusedApiKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::list_unused_api_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListUnusedApiKeysSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/tollgate.v1.Admin/GetApiKey" => {
                     #[allow(non_camel_case_types)]
                     struct GetApiKeySvc<T: Admin>(pub Arc<T>);
@@ -3843,6 +3986,96 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UpdateApiKeySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.v1.Admin/UpdateApiKeyLabels" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateApiKeyLabelsSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::UpdateApiKeyLabelsRequest>
+                    for UpdateApiKeyLabelsSvc<T> {
+                        type Response = super::ApiKey;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateApiKeyLabelsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::update_api_key_labels(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateApiKeyLabelsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tollgate.v1.Admin/SetApiKeyNetworks" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetApiKeyNetworksSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::SetApiKeyNetworksRequest>
+                    for SetApiKeyNetworksSvc<T> {
+                        type Response = super::ApiKey;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetApiKeyNetworksRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::set_api_key_networks(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetApiKeyNetworksSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

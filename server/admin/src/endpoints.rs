@@ -49,7 +49,7 @@ pub(crate) fn find(method: &str, path: &str) -> Result<EndpointMatch, MatchError
 /// The endpoint for a gRPC path, if any.
 pub(crate) fn find_rpc(path: &str) -> Option<&'static Endpoint> {
     let method = path.strip_prefix("/tollgate.v1.Admin/")?;
-    endpoints().find(|endpoint| endpoint.rpc() == Some(method))
+    endpoints().find(|endpoint| endpoint.rpcs().any(|it| it == method))
 }
 
 /// Checks the caller's role.

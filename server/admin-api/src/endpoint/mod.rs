@@ -92,7 +92,7 @@ pub enum EndpointOption {
     Paged(&'static str),
     /// The operation has the errors of the store of records.
     Records,
-    /// This method of `tollgate.v1.Admin` does the same.
+    /// This method of `tollgate.v1.Admin` performs the operation, or a part of it.
     Rpc(&'static str),
     /// The response has a secret, and must not be cached.
     Secret,
@@ -109,9 +109,9 @@ impl Endpoint {
         self.options.contains(&option)
     }
 
-    /// The method of `tollgate.v1.Admin` that does the same.
-    pub fn rpc(&self) -> Option<&'static str> {
-        self.options.iter().find_map(|option| match option {
+    /// The methods of `tollgate.v1.Admin` that perform the operation.
+    pub fn rpcs(&self) -> impl Iterator<Item = &'static str> {
+        self.options.iter().filter_map(|option| match option {
             EndpointOption::Rpc(method) => Some(*method),
             _ => None,
         })

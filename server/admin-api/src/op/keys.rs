@@ -13,7 +13,8 @@ const ID: Param = Param::new(Kind::Text).about("The key's ID.");
 
 operations! { KeyOperations:
     /// Lists API keys, without their secrets.
-    [GET "/v1/keys", Viewer, Billing, Records, CatchUp, Rpc("ListApiKeys"), Paged("keys")]
+    [GET "/v1/keys", Viewer, Billing, Records, CatchUp, Rpc("ListApiKeys"),
+        Rpc("ListUnusedApiKeys"), Paged("keys")]
     ListKeys {
         /// Filters by client.
         client: Option<String>,
@@ -46,7 +47,8 @@ operations! { KeyOperations:
     ShowKey { id: String = ID } -> view::KeyRow;
 
     /// Changes the metadata or status of an API key.
-    [PATCH "/v1/keys/ID", Operator, Billing, Records, Rpc("UpdateApiKey"), Fails(NO_KEY)]
+    [PATCH "/v1/keys/ID", Operator, Billing, Records, Rpc("UpdateApiKey"),
+        Rpc("UpdateApiKeyLabels"), Rpc("SetApiKeyNetworks"), Fails(NO_KEY)]
     ChangeKey(UpdateKeyRequest) { id: String = ID, dry_run: bool = DRY_RUN } -> view::KeyChanged;
 
     /// Deletes an API key.

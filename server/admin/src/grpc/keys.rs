@@ -1,12 +1,16 @@
 //! API keys and revocations over gRPC: converts messages to and from the JSON API's types.
+//!
+//! Labels, networks and unused keys have methods of their own. An earlier node refuses an unknown
+//! method, but ignores an unknown field: it would leave a key unrestricted, or list all as unused.
 
 use tollgate_admin_api::op::{self, RequestedStatus};
 use tollgate_admin_api::view::{KeyIssued, KeyRow, RevocationChanged};
 use tollgate_auth::KeyStatus;
 use tollgate_proto::v1::{
     self, ApiKey, ApiKeyIssued, ApiKeyStatus, CreateApiKeyRequest, ForgetApiKeyRequest,
-    GetApiKeyRequest, ListApiKeysRequest, ListApiKeysResponse, Revocation, RevokeTokensRequest,
-    RotateApiKeyRequest, UpdateApiKeyRequest,
+    GetApiKeyRequest, ListApiKeysRequest, ListApiKeysResponse, ListUnusedApiKeysRequest,
+    Revocation, RevokeTokensRequest, RotateApiKeyRequest, SetApiKeyNetworksRequest,
+    UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
 };
 
 use super::{RpcResult, count};
@@ -19,12 +23,33 @@ pub(super) async fn list(
     call: &Call,
     message: ListApiKeysRequest,
 ) -> RpcResult<ListApiKeysResponse> {
+    page(api, call, message, 0).await
+}
+
+pub(super) async fn list_unused(
+    api: &Api,
+    call: &Call,
+    message: ListUnusedApiKeysRequest,
+) -> RpcResult<ListApiKeysResponse> {
+    if message.unused_seconds == 0 {
+        let message = "`unused_seconds` is required; `ListApiKeys` lists all keys";
+        return Err(ApiError::bad_request(message).into());
+    }
+    page(api, call, message.list.unwrap_or_default(), message.unused_seconds).await
+}
+
+async fn page(
+    api: &Api,
+    call: &Call,
+    message: ListApiKeysRequest,
+    unused_seconds: u32,
+) -> RpcResult<ListApiKeysResponse> {
     let limit = count(message.page_size, ROWS_DEFAULT, "page_size")?;
     let op = op::ListKeys {
         client: non_empty(message.client),
         contains: non_empty(message.contains),
         status: status(message.status)?.map(|it| KeyStatus::from(it).name().to_owned()),
-        unused_seconds: message.unused_seconds as usize,
+        unused_seconds: unused_seconds as usize,
         after: non_empty(message.page_token),
         limit,
     };
@@ -53,10 +78,9 @@ pub(super) async fn create(
         roles: message.roles,
         scopes: message.scopes,
         limits: message.limits,
-        labels: message.labels,
-        allow_from: message.allow_from,
         expires_seconds: message.expires_seconds,
         idempotency_key: message.idempotency_key,
+        ..Default::default()
     };
     Ok(issued(api.keys().handle(op::CreateKey { dry_run: message.dry_run, body }, call).await?))
 }
@@ -82,12 +106,35 @@ pub(super) async fn update(
         roles: message.roles.map(|roles| roles.texts),
         scopes: message.scopes.map(|scopes| scopes.texts),
         limits: message.limits.map(|limits| limits.rates),
-        labels: message.labels.into_iter().map(|(name, value)| (name, Some(value))).collect(),
-        allow_from: message.allow_from.map(|networks| networks.texts),
         expires_seconds: message.expires_seconds,
         status: status(message.status)?,
+        ..Default::default()
     };
-    let op = op::ChangeKey { id: message.id, dry_run: message.dry_run, body };
+    change(api, call, op::ChangeKey { id: message.id, dry_run: message.dry_run, body }).await
+}
+
+pub(super) async fn update_labels(
+    api: &Api,
+    call: &Call,
+    message: UpdateApiKeyLabelsRequest,
+) -> RpcResult<ApiKey> {
+    let UpdateApiKeyLabelsRequest { id, labels, dry_run } = message;
+    let labels = labels.into_iter().map(|(name, value)| (name, Some(value))).collect();
+    let body = op::UpdateKeyRequest { labels, ..Default::default() };
+    change(api, call, op::ChangeKey { id, dry_run, body }).await
+}
+
+pub(super) async fn set_networks(
+    api: &Api,
+    call: &Call,
+    message: SetApiKeyNetworksRequest,
+) -> RpcResult<ApiKey> {
+    let SetApiKeyNetworksRequest { id, allow_from, dry_run } = message;
+    let body = op::UpdateKeyRequest { allow_from: Some(allow_from), ..Default::default() };
+    change(api, call, op::ChangeKey { id, dry_run, body }).await
+}
+
+async fn change(api: &Api, call: &Call, op: op::ChangeKey) -> RpcResult<ApiKey> {
     let changed = api.keys().handle(op, call).await?;
     Ok(key(changed.after.unwrap_or(changed.before)))
 }

@@ -60,10 +60,13 @@ adapters! {
     release_reservations(ReleaseReservationsRequest) -> ReleaseReservationsResponse
         = reservations::release;
     list_api_keys(ListApiKeysRequest) -> ListApiKeysResponse = keys::list;
+    list_unused_api_keys(ListUnusedApiKeysRequest) -> ListApiKeysResponse = keys::list_unused;
     get_api_key(GetApiKeyRequest) -> ApiKey = keys::show;
     create_api_key(CreateApiKeyRequest) -> ApiKeyIssued = keys::create;
     rotate_api_key(RotateApiKeyRequest) -> ApiKeyIssued = keys::rotate;
     update_api_key(UpdateApiKeyRequest) -> ApiKey = keys::update;
+    update_api_key_labels(UpdateApiKeyLabelsRequest) -> ApiKey = keys::update_labels;
+    set_api_key_networks(SetApiKeyNetworksRequest) -> ApiKey = keys::set_networks;
     forget_api_key(ForgetApiKeyRequest) -> ApiKey = keys::delete;
     revoke_tokens(RevokeTokensRequest) -> Revocation = keys::revoke;
 }

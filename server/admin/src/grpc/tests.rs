@@ -13,8 +13,9 @@ use tollgate_proto::v1::{
     ApiKey, ApiKeyIssued, ApiKeyStatus, Counter, CreateApiKeyRequest, ForgetApiKeyRequest,
     GetApiKeyRequest, GetCounterRequest, ListApiKeysRequest, ListApiKeysResponse,
     ListCountersRequest, ListCountersResponse, ListReservationsRequest, ListReservationsResponse,
-    ReleaseReservationsRequest, ReleaseReservationsResponse, ResetCounterRequest, Revocation,
-    RevokeTokensRequest, RotateApiKeyRequest, TopCountersRequest, UpdateApiKeyRequest,
+    ListUnusedApiKeysRequest, ReleaseReservationsRequest, ReleaseReservationsResponse,
+    ResetCounterRequest, Revocation, RevokeTokensRequest, RotateApiKeyRequest,
+    SetApiKeyNetworksRequest, TopCountersRequest, UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
 };
 use tollgate_service::decide::CallOptions;
 use tollgate_testing::block_on::BlockOn as _;
@@ -40,10 +41,13 @@ const TABLE: &[(&str, [Code; 9])] = {
         ("ListReservations", [NONE, NONE, NONE, NONE, OK, OK, OK, DENY, OK]),
         ("ReleaseReservations", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
         ("ListApiKeys", [NONE, NONE, NONE, NONE, OK, OK, OK, DENY, OK]),
+        ("ListUnusedApiKeys", [NONE, NONE, NONE, NONE, OK, OK, OK, DENY, OK]),
         ("GetApiKey", [NONE, NONE, NONE, NONE, OK, OK, OK, DENY, OK]),
         ("CreateApiKey", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
         ("RotateApiKey", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
         ("UpdateApiKey", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
+        ("UpdateApiKeyLabels", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
+        ("SetApiKeyNetworks", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
         ("ForgetApiKey", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
         ("RevokeTokens", [NONE, NONE, NONE, NONE, DENY, OK, OK, DENY, OK]),
     ]
@@ -139,6 +143,14 @@ async fn call_valid_for_key(fixture: &Fixture, column: usize, method: &str) -> R
             let listed: ListApiKeysResponse = call(fixture, column, method, &message).await?;
             assert!(listed.keys.iter().any(|key| key.id == id));
         }
+        "ListUnusedApiKeys" => {
+            // The key was created in 1970.
+            for (unused_seconds, is_listed) in [(3600, true), (u32::MAX, false)] {
+                let message = ListUnusedApiKeysRequest { unused_seconds, list: None };
+                let listed: ListApiKeysResponse = call(fixture, column, method, &message).await?;
+                assert_eq!(listed.keys.iter().any(|key| key.id == id), is_listed);
+            }
+        }
         "GetApiKey" => {
             let key: ApiKey = call(fixture, column, method, &GetApiKeyRequest { id }).await?;
             assert_eq!((&*key.client, key.status()), ("acme", ApiKeyStatus::Active));
@@ -158,6 +170,18 @@ async fn call_valid_for_key(fixture: &Fixture, column: usize, method: &str) -> R
             let message = UpdateApiKeyRequest { id, status, ..Default::default() };
             let key: ApiKey = call(fixture, column, method, &message).await?;
             assert_eq!(key.status(), ApiKeyStatus::Suspended);
+        }
+        "UpdateApiKeyLabels" => {
+            let labels = [("env".into(), "ci".into())].into();
+            let message = UpdateApiKeyLabelsRequest { id, labels, dry_run: false };
+            let key: ApiKey = call(fixture, column, method, &message).await?;
+            assert_eq!(key.labels, message.labels);
+        }
+        "SetApiKeyNetworks" => {
+            let allow_from = vec!["10.1.2.3/8".into(), "::ffff:192.0.2.7".into()];
+            let message = SetApiKeyNetworksRequest { id, allow_from, dry_run: false };
+            let key: ApiKey = call(fixture, column, method, &message).await?;
+            assert_eq!(key.allow_from, ["10.0.0.0/8", "192.0.2.7/32"]);
         }
         "ForgetApiKey" => {
             let message = ForgetApiKeyRequest { id: id.clone(), dry_run: false };
@@ -179,7 +203,7 @@ fn reason(status: &Status) -> String {
 }
 
 fn rpc_endpoints() -> impl Iterator<Item = (&'static str, &'static Endpoint)> {
-    endpoints().filter_map(|endpoint| Some((endpoint.rpc()?, endpoint)))
+    endpoints().flat_map(|endpoint| endpoint.rpcs().map(move |method| (method, endpoint)))
 }
 
 #[test]

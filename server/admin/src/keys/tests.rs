@@ -1,6 +1,9 @@
 //! Tests the warnings and refusals when API keys are created, updated or imported.
 
-use tollgate_proto::v1::{ApiKey, ApiKeyIssued, CreateApiKeyRequest, UpdateApiKeyRequest};
+use tollgate_proto::v1::{
+    ApiKey, ApiKeyIssued, CreateApiKeyRequest, ListApiKeysResponse, ListUnusedApiKeysRequest,
+    SetApiKeyNetworksRequest, UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
+};
 use tollgate_registry::access::Caller;
 use tollgate_service::authorize::{SharedAuthState, testing};
 
@@ -149,27 +152,34 @@ fn invalid_labels_and_networks_are_refused() {
 }
 
 #[test]
-fn grpc_sets_labels_and_networks() {
+fn grpc_changes_labels_and_networks_separately() {
     let fixture = Fixture::new();
+    let id = fixture.key();
+    let labels = async |value: &str| -> ApiKey {
+        let (id, labels) = (id.clone(), [("env".into(), value.into())].into());
+        let message = UpdateApiKeyLabelsRequest { id, labels, dry_run: false };
+        call(&fixture, OPERATOR, "UpdateApiKeyLabels", &message).await.unwrap()
+    };
+    let networks = async |allow_from: Vec<String>| -> ApiKey {
+        let message = SetApiKeyNetworksRequest { id: id.clone(), allow_from, dry_run: false };
+        call(&fixture, OPERATOR, "SetApiKeyNetworks", &message).await.unwrap()
+    };
     run(async {
-        let message = CreateApiKeyRequest {
-            client: "acme".into(),
-            labels: [("env".into(), "ci".into())].into(),
-            allow_from: vec!["10.1.2.3/8".into(), "::ffff:192.0.2.7".into()],
-            ..Default::default()
-        };
-        let issued: ApiKeyIssued =
-            call(&fixture, OPERATOR, "CreateApiKey", &message).await.unwrap();
-        let created = issued.api_key.unwrap();
-        assert_eq!(created.allow_from, ["10.0.0.0/8", "192.0.2.7/32"]);
-        assert_eq!((&created.labels, created.never_used), (&message.labels, true));
-        let message = UpdateApiKeyRequest {
-            id: created.id,
-            labels: [("env".into(), String::new())].into(),
-            allow_from: Some(tollgate_proto::v1::Texts::default()),
-            ..Default::default()
-        };
+        assert!(labels("ci").await.never_used);
+        assert_eq!(networks(vec!["10.0.0.0/8".into()]).await.labels["env"], "ci");
+        let message =
+            UpdateApiKeyRequest { id: id.clone(), name: Some("a".into()), ..Default::default() };
         let key: ApiKey = call(&fixture, OPERATOR, "UpdateApiKey", &message).await.unwrap();
-        assert!(key.labels.is_empty() && key.allow_from.is_empty(), "{key:?}");
+        assert_eq!((key.labels.len(), key.allow_from.len()), (1, 1));
+        let key = labels("").await;
+        assert_eq!((key.labels.len(), key.allow_from.len()), (0, 1));
+        assert!(networks(Vec::new()).await.allow_from.is_empty());
     });
+}
+
+#[test]
+fn grpc_lists_no_unused_keys_without_a_time() {
+    let (fixture, message) = (Fixture::new(), ListUnusedApiKeysRequest::default());
+    let listed = call::<ListApiKeysResponse>(&fixture, OPERATOR, "ListUnusedApiKeys", &message);
+    assert_eq!(run(listed).unwrap_err().code(), tonic::Code::InvalidArgument);
 }
