@@ -56,6 +56,9 @@ async fn authorize(
     wait::until("a decision", TIMEOUT * 2, async || {
         let at = turn.replace(turn.get() + 1);
         let address = members.borrow()[at % NAMES.len()];
+        let mut call = call.clone();
+        // Without it, a cached denial may answer a call whose first attempt was charged.
+        call["attempt"]["is_retry"] = (at > first as usize).into();
         let response = post(address, "/v1/authorize", &[], call.to_string()).await;
         let body = response.ok().and_then(|it| serde_json::from_slice::<Value>(&it.body).ok());
         match body.as_ref().and_then(|body| body["response"]["status"].as_u64()) {
