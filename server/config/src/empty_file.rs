@@ -11,7 +11,7 @@ use crate::report::Issue;
 /// A file without content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EmptyFile {
-    /// The configuration, by the name that it was given.
+    /// The main file or an included one, by the name that it was given.
     Config(String),
     /// A file that `${file:…}` names.
     Referenced(PathBuf),
@@ -38,7 +38,10 @@ pub(crate) fn find(document: &Document, referenced: &[PathBuf]) -> Vec<EmptyFile
     if document.root.is_null() {
         return vec![EmptyFile::Config(document.source.to_string())];
     }
-    referenced.iter().filter(|path| is_empty(path)).cloned().map(EmptyFile::Referenced).collect()
+    let included = document.included.iter().filter(|file| file.is_empty);
+    let included = included.map(|file| EmptyFile::Config(file.source.to_string()));
+    let referenced = referenced.iter().filter(|path| is_empty(path)).cloned();
+    included.chain(referenced.map(EmptyFile::Referenced)).collect()
 }
 
 /// After a crash, a file can have its length but only NULs, which would pass for a secret. `jq`

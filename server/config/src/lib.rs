@@ -19,6 +19,7 @@ mod empty_file;
 pub mod environment;
 mod exposure;
 mod foreign_formats;
+mod include;
 mod listeners;
 mod macros;
 mod named_limits;
@@ -61,6 +62,7 @@ pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
 pub use self::empty_file::EmptyFile;
 pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+pub use self::include::{included_paths, matches_pattern};
 pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
 pub use self::named_limits::distinct_limits;
 pub use self::preflight::{HostProblem, InspectHost};
@@ -132,7 +134,7 @@ pub struct Config {
     pub unresolved: Vec<UnresolvedReference>,
     /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.
     pub referenced_files: Vec<PathBuf>,
-    /// The first 48 bits of the file's SHA-256; 0 without a file.
+    /// The first 48 bits of the main file's SHA-256; 0 without a file.
     pub file_hash: u64,
 }
 
@@ -208,7 +210,7 @@ impl SizeLimits {
 }
 
 impl Config {
-    /// The configuration in the file at `path`.
+    /// The configuration in the file at `path` and in those that it includes.
     ///
     /// # Errors
     /// The file is no regular one or cannot be read, or everything that is wrong in it.
@@ -219,16 +221,22 @@ impl Config {
     }
 
     /// Parses an earlier configuration for its routes. It skips sections that they do not need,
-    /// whose files may be gone.
+    /// whose files may be gone. `included` has the texts that its included files had.
     ///
     /// # Errors
     /// As for [`Self::parse`], or a provider lacks a value.
-    pub fn parse_routes(source: &str, text: &str, base_dir: &Path) -> Result<Self, Report> {
-        const SKIPPED: [&str; 3] = ["ratelimit_files", "telemetry", "webhooks"];
+    pub fn parse_routes(
+        source: &str,
+        text: &str,
+        included: &[String],
+        base_dir: &Path,
+    ) -> Result<Self, Report> {
+        const SKIPPED: [&str; 4] = [include::KEY, "ratelimit_files", "telemetry", "webhooks"];
         let mut document = foreign_formats::parse(source, text).map_err(snippet::redact_report)?;
         if let document::Kind::Mapping(sections) = &mut document.root.kind {
             sections.retain(|(key, _)| key.as_text().is_none_or(|key| !SKIPPED.contains(&key)));
         }
+        include::expand_texts(&mut document, included).map_err(snippet::redact_report)?;
         let (config, _) = Self::from_document(&mut document, base_dir)?;
         config.require(&[Component::Authorizer])?;
         Ok(config)
@@ -248,8 +256,11 @@ impl Config {
         document: &mut Document,
         base_dir: &Path,
     ) -> Result<(Self, spelling::UsedAliases), Report> {
-        let (mut config, aliases) = validate::config(document, base_dir)
-            .map_err(|report| snippet::redact_report(report.with_text(&document.text)))?;
+        let include_warnings =
+            include::expand(document, base_dir).map_err(snippet::redact_report)?;
+        let (mut config, aliases) =
+            validate::config(document, base_dir).map_err(snippet::redact_report)?;
+        config.warnings.splice(..0, include_warnings);
         config.empty_files = empty_file::find(document, &config.referenced_files);
         config.warnings = snippet::redact(&config.warnings);
         let warnings = check::deployment_warnings(document, &config).into_iter();

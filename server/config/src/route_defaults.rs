@@ -5,6 +5,7 @@
 //! `allow` is not copied, because a route can have two policies.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::decode::decode_node;
 use crate::document::{Document, KeyPath, Kind, NODES_MAX, Node, Position, TEXT_BYTES_MAX};
@@ -18,6 +19,8 @@ type Entries = Vec<(Node, Node)>;
 /// The key paths of the defaults, by their positions.
 #[derive(Default)]
 pub(crate) struct DefaultPaths {
+    /// The file that has the defaults.
+    source: Arc<str>,
     paths: BTreeMap<Position, String>,
     /// The paths and messages of the issues in defaults that were passed on.
     reported: BTreeSet<(String, String)>,
@@ -26,8 +29,8 @@ pub(crate) struct DefaultPaths {
 impl DefaultPaths {
     /// Moves an issue in a route's copy of a default to the default; `None` if it is there already.
     pub(crate) fn relocate(&mut self, issue: Issue) -> Option<Issue> {
-        let position = Position { line: issue.line, column: issue.column };
-        let Some(path) = self.paths.get(&position) else { return Some(issue) };
+        let path = self.paths.get(&Position::new(issue.line, issue.column));
+        let Some(path) = path.filter(|_| issue.source == self.source) else { return Some(issue) };
         let is_copy = issue.path.starts_with("routes[");
         let path = if is_copy { path.clone() } else { issue.path.clone() };
         self.reported
@@ -67,7 +70,8 @@ impl DefaultPaths {
 pub(crate) fn apply(document: &Document) -> Result<Option<(Document, DefaultPaths)>, Issue> {
     let Some((position, section)) = document.root.entry(SECTION) else { return Ok(None) };
     let Kind::Mapping(defaults) = &section.kind else { return Ok(None) };
-    let (mut paths, path) = (DefaultPaths::default(), KeyPath::Key(&KeyPath::Root, SECTION));
+    let mut paths = DefaultPaths { source: Arc::clone(&document.source), ..Default::default() };
+    let path = KeyPath::Key(&KeyPath::Root, SECTION);
     let bytes = paths.add(section, position, &path);
     // An entry that cannot be decoded is reported in its own section, not again for every route.
     let is_valid = |entry: &&(Node, Node)| {

@@ -13,6 +13,7 @@ pub struct RoutesVersion {
     /// The digests, by route ID.
     pub routes: BTreeMap<Arc<str>, RouteDigests>,
     pub(crate) text: SourceText,
+    pub(crate) included: Vec<SourceText>,
 }
 
 /// Two digests of a route, because the files of an edge and a node may differ on purpose.
@@ -34,5 +35,10 @@ impl RoutesVersion {
     /// The file's text, in which no reference is expanded.
     pub fn text(&self) -> &str {
         self.text.as_str().unwrap_or_default()
+    }
+
+    /// The texts of the files that it includes, in order.
+    pub fn included_texts(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.included.iter().map(|text| text.as_str().unwrap_or_default())
     }
 }

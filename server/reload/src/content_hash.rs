@@ -7,7 +7,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use siphasher::sip::SipHasher13;
-use tollgate_config::ratelimit;
+use tollgate_config::{included_paths, ratelimit};
 use tollgate_runtime::files::open_regular;
 
 /// Bytes hashed per file; more than the loader accepts.
@@ -19,7 +19,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// A hash of the configuration's files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContentHash {
-    /// `tollgate.yaml` itself; the same for every configuration that is in no file.
+    /// `tollgate.yaml` and what it includes; the same for every configuration that is in no file.
     config: u64,
     /// The files that it lists, in their order, with their names.
     listed: u64,
@@ -29,10 +29,11 @@ pub(crate) struct ContentHash {
 }
 
 impl ContentHash {
-    /// Hashes the file at `config`, if any, and everything in `listed`.
+    /// Hashes the file at `config`, if any, what it includes now, and everything in `listed`.
     pub(super) fn from_files(config: Option<&Path>, listed: &[PathBuf]) -> Self {
         let files = ratelimit::files(listed);
-        let config: Vec<_> = config.map(ToOwned::to_owned).into_iter().collect();
+        let config = config.map(|main| [vec![main.to_owned()], included_paths(main)].concat());
+        let config = config.unwrap_or_default();
         Self { config: hash(&config), listed: hash(&files), referenced: hash(&[]) }
     }
 

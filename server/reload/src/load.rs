@@ -11,6 +11,9 @@ use tollgate_config::{
 
 use super::content_hash::ContentHash;
 
+/// How often a starting process reads files that change meanwhile.
+const STARTUP_READS_MAX: u32 = 5;
+
 /// A configuration and its domains, as read from the files.
 #[derive(Debug)]
 pub struct LoadedConfig {
@@ -189,6 +192,11 @@ impl LoadedConfig {
         }
     }
 
+    /// Whether it may combine old and new included files, because they changed while it was read.
+    pub(super) fn may_be_mixed(&self) -> bool {
+        !self.origin.is_stable && self.config.authorization.version.included_texts().len() > 0
+    }
+
     /// Selects this node's member name: from the command line or environment if given, else from
     /// the file.
     ///
@@ -279,6 +287,13 @@ pub(super) struct LoadError {
 /// # Errors
 /// A file is unreadable or invalid; all issues are reported.
 pub fn load(file: &Path) -> Result<LoadedConfig, Report> {
+    for _ in 1..STARTUP_READS_MAX {
+        let loaded = read_file(file).map_err(|refused| refused.report)?;
+        if !loaded.may_be_mixed() {
+            return Ok(loaded);
+        }
+    }
+    // The first reload follows at once, and corrects a mix.
     read_file(file).map_err(|refused| refused.report)
 }
 

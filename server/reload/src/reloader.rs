@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tollgate_config::{Component, Config, Domains, EmptyFile, InspectHost, Issue, Report};
+use tollgate_config::{
+    Component, Config, Domains, EmptyFile, InspectHost, Issue, Report, included_paths,
+};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_service::authorize::{SharedAuthState, authorization};
@@ -128,9 +130,11 @@ impl Reloader {
         self.node.source.file()
     }
 
-    /// The files and folders that the last good configuration lists or refers to.
+    /// The files and folders that the last good configuration lists or refers to, and those that
+    /// the file includes now, valid or not.
     pub(super) fn listed(&self) -> Vec<PathBuf> {
-        [&*self.listed, &*self.referenced, &*self.awaited].concat()
+        let included = self.file().map(included_paths).unwrap_or_default();
+        [&*self.listed, &*self.referenced, &*self.awaited, &*included].concat()
     }
 
     /// Whether the newest content was refused, or waits for the nodes.
@@ -147,6 +151,7 @@ impl Reloader {
             return ReloadOutcome::Stable;
         }
         match load::read(&self.node.source, &self.node.config) {
+            Ok(loaded) if loaded.may_be_mixed() => ReloadOutcome::Unstable,
             Ok(loaded) => match self.admit(&loaded.config) {
                 Ok(()) => match &self.gate {
                     Some(gate) if !gate.admits(&loaded.config.authorization) => {

@@ -224,6 +224,23 @@ fn unstable_content_is_read_again() {
 }
 
 #[test]
+fn changing_included_files_are_never_mixed() {
+    let fixture = Fixture::new();
+    let file = fixture.dir.path().join("tollgate.yaml");
+    fixture.write("a.yaml", "{}");
+    for (text, expected) in [("{}", false), ("include: [a.yaml]", true)] {
+        fixture.write("tollgate.yaml", text);
+        let mut loaded = load::load(&file).unwrap();
+        assert!(!loaded.may_be_mixed());
+        loaded.origin.is_stable = false;
+        assert_eq!(loaded.may_be_mixed(), expected, "{text}");
+    }
+    let before = ContentHash::from_files(Some(&file), &[]);
+    fixture.write("a.yaml", "routes: []");
+    assert!(!ContentHash::from_files(Some(&file), &[]).is_same_config(before));
+}
+
+#[test]
 fn restart_keys_warn_and_rest_applies() {
     let mut fixture = Fixture::new();
     fixture

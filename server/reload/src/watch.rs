@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tollgate_config::ratelimit;
+use tollgate_config::{matches_pattern, ratelimit};
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_runtime::os::FileWatcher;
 
@@ -202,8 +202,10 @@ impl EventFilter {
     }
 
     fn is_named(&self, name: &OsStr) -> bool {
-        self.file_names.contains(name)
-            || self.file_names.iter().any(|watched| ratelimit::matches_name(watched, name))
+        let matches = |watched: &OsString| {
+            ratelimit::matches_name(watched, name) || matches_pattern(watched, name)
+        };
+        self.file_names.contains(name) || self.file_names.iter().any(matches)
     }
 }
 

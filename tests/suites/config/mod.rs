@@ -3,6 +3,7 @@
 mod check;
 mod diagnostics;
 mod environment;
+mod include;
 mod references;
 mod reload;
 mod xds;

@@ -22,7 +22,7 @@ use super::report::{Issue, Issues, Report};
 use super::stranded::Definitions;
 use super::{
     Cluster, Component, Config, Document, EmptyFile, Listeners, document, environment,
-    foreign_formats,
+    foreign_formats, include,
 };
 
 /// The kind of a checked file, detected from its content.
@@ -140,24 +140,61 @@ fn check_one(
     if document.root.is_null() {
         return Err(EmptyFile::Config(document.source.to_string()).issue().into());
     }
+    let Some(main) = include::find_main_file(path) else {
+        let is_includable = include::is_includable(&document);
+        let checked = check_config(path, &mut document, inspect_host);
+        return if is_includable { checked.map_err(add_include_hint) } else { checked };
+    };
+    let mut whole = foreign_formats::parse(&main.display().to_string(), &document::read(&main)?)?;
+    let (mut summary, _) = check_config(&main, &mut whole, inspect_host)?;
+    let message = format!("checked as a part of {}, which includes it", main.display());
+    summary.notes.push(Issue::with_file(&document.source, message));
+    Ok((summary, FileRole::Other))
+}
+
+/// Explains the first unknown name in a file that may be written for `include`.
+fn add_include_hint(report: Report) -> Report {
+    const HINT: &str = "if another file includes this one, check that file instead";
+    let mut hint = Some(HINT);
+    report.map(|issue| {
+        let is_name = issue.message.starts_with("unknown ") && issue.path.starts_with("routes[");
+        let is_name = is_name && !issue.message.starts_with("unknown key");
+        match (&issue.help, hint.take_if(|_| is_name)) {
+            (Some(help), Some(hint)) => Issue { help: Some(format!("{help}; {hint}")), ..issue },
+            (None, Some(hint)) => issue.with_help(hint),
+            (_, None) => issue,
+        }
+    })
+}
+
+/// Validates the configuration in `document`, which was read from `path`.
+fn check_config(
+    path: &Path,
+    document: &mut Document,
+    inspect_host: InspectHost,
+) -> Result<(Summary, FileRole), Report> {
     let base_dir = path.parent().unwrap_or(Path::new(""));
-    let (config, aliases) = Config::from_document(&mut document, base_dir)?;
+    let (config, aliases) = Config::from_document(document, base_dir)?;
+    // A running process would refuse it.
+    if let Some(empty) = config.empty_files.iter().find(|it| matches!(it, EmptyFile::Config(_))) {
+        return Err(empty.issue().into());
+    }
     let mut loaded = config.read_files()?;
-    loaded.notes.extend(check_references(&document, &config)?);
+    loaded.notes.extend(check_references(document, &config)?);
     loaded.notes.extend(config.deployment_warnings.iter().cloned());
     if config.uses_xds {
         loaded.notes.extend(environment::xds_warnings(|name| std::env::var(name).ok()));
     }
-    loaded.notes.extend(inspect_host(&config).into_iter().map(|problem| problem.locate(&document)));
+    let problems = inspect_host(&config).into_iter();
+    loaded.notes.extend(problems.map(|problem| aliases.restore(problem.locate(document))));
     loaded.notes.extend(config.unbounded_limits().iter().map(|limit| {
         let trail = KeyPath::Root;
         let issue = document.issue(
             &trail.key("limits").key(&limit.limit).key("by").index(limit.index),
             limit.to_string(),
         );
-        issue.with_help(UnboundedLimit::HELP)
+        aliases.restore(issue.with_help(UnboundedLimit::HELP))
     }));
-    loaded.notes = loaded.notes.into_iter().map(|note| aliases.restore(note)).collect();
     let role = if config.merge_domains { FileRole::Merging } else { FileRole::Other };
     // A route has one entry for each of its paths.
     let routes = config.authorization.routes.chunk_by(|one, next| one.1.id == next.1.id).count();

@@ -23,6 +23,11 @@ impl PartialDocument<'_> {
         self.document.text.clone()
     }
 
+    /// The texts of the included files, in order.
+    pub(crate) fn included_texts(&self) -> Vec<SourceText> {
+        self.document.included.iter().map(|file| file.text.clone()).collect()
+    }
+
     /// An issue at a key path whose indexes refer to the decoded value.
     pub(crate) fn issue(&self, key_path: &KeyPath<'_>, message: impl Into<String>) -> Issue {
         let (path, position) = self.locate(key_path);
@@ -33,6 +38,17 @@ impl PartialDocument<'_> {
     /// The key path with the indexes it has in the file.
     pub(crate) fn path(&self, key_path: &KeyPath<'_>) -> String {
         self.locate(key_path).0
+    }
+
+    /// Like [`Self::path`], but among several files, a route's path follows its file and line.
+    pub(crate) fn reference(&self, key_path: &KeyPath<'_>) -> String {
+        let (path, position) = self.locate(key_path);
+        if self.document.included.is_empty() || !path.starts_with("routes[") {
+            return path;
+        }
+        let issue = self.document.issue_at(position, &KeyPath::Root, "");
+        let path = self.document.localize(Issue { path, ..issue }).path;
+        format!("{}, {path}", self.document.place(position))
     }
 
     /// Whether an error was reported at, below or above this key path, so that the decoded value

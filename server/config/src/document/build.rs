@@ -28,10 +28,12 @@ pub(crate) fn parse(source: &str, text: &str) -> Result<Document, Report> {
         Err(issue) => builder.issues.push(issue),
     }
     let Builder { source, root, spent, issues, .. } = builder;
-    let empty = || scalar_node(Position { line: 1, column: 1 }, "", true, None);
+    let empty = || scalar_node(Position::new(1, 1), "", true, None);
     let root = root.unwrap_or_else(empty);
     let text = SourceText::new(text);
-    let document = Document { source, text: text.clone(), root, nodes: spent.nodes };
+    let Cost { nodes, text_bytes } = spent;
+    let document =
+        Document { source, text: text.clone(), root, nodes, text_bytes, included: Vec::new() };
     issues.into_result(document).map_err(|report| report.with_text(&text))
 }
 
@@ -105,8 +107,8 @@ impl Builder {
             frames: Vec::new(),
             anchors: BTreeMap::new(),
             spent: Cost::default(),
-            document_start: Position { line: 1, column: 1 },
-            end: Position { line: 1, column: 1 },
+            document_start: Position::new(1, 1),
+            end: Position::new(1, 1),
             root: None,
             issues: Issues::default(),
         }
@@ -329,7 +331,7 @@ impl Builder {
     /// The parser counts columns from 0.
     fn position(&self, marker: Marker) -> Position {
         let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
-        Position { line: number(marker.line()), column: number(marker.col() + 1) }.min(self.end)
+        Position::new(number(marker.line()), number(marker.col() + 1)).min(self.end)
     }
 
     /// An issue at the parser's current path.

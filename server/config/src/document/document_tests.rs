@@ -40,7 +40,7 @@ fn render(node: &Node) -> String {
 }
 
 fn position(document: &Document, key_path: &KeyPath<'_>) -> (u32, u32) {
-    let Position { line, column } = document.locate(key_path);
+    let Position { line, column, .. } = document.locate(key_path);
     (line, column)
 }
 

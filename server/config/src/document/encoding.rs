@@ -24,7 +24,7 @@ pub(super) fn decode(source: &str, bytes: Vec<u8>) -> Result<String, Issue> {
         _ => ("UTF-8", utf8(bytes)),
     };
     decoded.map_err(|valid| {
-        let Position { line, column } = Position::after(&valid);
+        let Position { line, column, .. } = Position::after(&valid);
         let message = format!("the file contains invalid {encoding}");
         Issue { line, column, ..Issue::with_file(source, message).with_help(HELP) }
     })

@@ -7,6 +7,7 @@
 
 mod build;
 mod encoding;
+mod included;
 mod key_path;
 mod merge;
 mod read;
@@ -19,6 +20,7 @@ use serde_json::Value;
 
 use super::report::{Issue, SourceText};
 pub(crate) use build::parse;
+pub(crate) use included::IncludedFile;
 pub use key_path::KeyPath;
 pub(crate) use key_path::{push_index, push_key};
 pub(crate) use read::{read, read_hashed, read_regular};
@@ -51,6 +53,10 @@ pub struct Document {
     pub root: Node,
     /// At least as many nodes as the tree has.
     pub(crate) nodes: usize,
+    /// The bytes of the scalars that were parsed or copied for aliases.
+    pub(crate) text_bytes: usize,
+    /// The other files that have nodes in the tree.
+    pub(crate) included: Vec<IncludedFile>,
 }
 
 /// A value with its position. An expanded alias keeps the position of its anchor.
@@ -71,11 +77,18 @@ pub(crate) enum Kind {
 /// A position in a file. Lines and columns count from 1, columns in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
+    /// 0 for the document's own file; included files count from 1.
+    pub(crate) file: u32,
     pub line: u32,
     pub(crate) column: u32,
 }
 
 impl Position {
+    /// A position in the document's own file.
+    pub(crate) const fn new(line: u32, column: u32) -> Self {
+        Self { file: 0, line, column }
+    }
+
     /// The position just after `text`.
     fn after(text: &str) -> Self {
         // The parser ends a line at a lone carriage return, too.
@@ -86,7 +99,7 @@ impl Position {
         let line = breaks(text) + 1;
         let column = text.rsplit(['\n', '\r']).next().unwrap_or_default().chars().count() + 1;
         let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
-        Self { line: number(line), column: number(column) }
+        Self::new(number(line), number(column))
     }
 }
 
@@ -119,14 +132,15 @@ impl Document {
         key_path: &KeyPath<'_>,
         message: impl Into<String>,
     ) -> Issue {
+        let included = self.included_at(position);
         Issue {
-            source: Arc::clone(&self.source),
+            source: Arc::clone(included.map_or(&self.source, |file| &file.source)),
             line: position.line,
             column: position.column,
             path: key_path.to_string(),
             message: message.into(),
             help: None,
-            text: self.text.clone(),
+            text: included.map_or(&self.text, |file| &file.text).clone(),
         }
     }
 }

@@ -22,7 +22,8 @@ pub(super) fn parse(source: &str, text: &str) -> Result<Document, Report> {
         Ok(document) => detect_in_tree(&document.root),
         Err(_) => gateways::detect_in_text(text).or_else(|| detect_in_text(text)),
     };
-    let Some(ForeignFile { position: Position { line, column }, description, help }) = found else {
+    let Some(ForeignFile { position: Position { line, column, .. }, description, help }) = found
+    else {
         return parsed.map_err(|report| report.map(|issue| add_syntax_hint(issue, text)));
     };
     // The issue has no source text: where another format keeps its secrets is unknown.
@@ -40,7 +41,7 @@ fn add_syntax_hint(issue: Issue, text: &str) -> Issue {
     // In `{ }` and `[ ]`, YAML takes the braces of an unquoted `${…}` for a mapping.
     issue.with_help(if line.contains("${") {
         "inside `{ }` or `[ ]`, put a value with `${…}` in quotes"
-    } else if line.contains(": *") {
+    } else if [": *", "- *", "[*", ", *"].iter().any(|start| line.contains(start)) {
         "define the anchor (`&NAME`) above its use; put any other value that starts with `*` in \
          quotes"
     } else if line.contains("]:") {
@@ -181,7 +182,7 @@ fn value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
 
 /// The beginning of the line with this index.
 fn line(index: usize) -> Position {
-    Position { line: u32::try_from(index + 1).unwrap_or(u32::MAX), column: 1 }
+    Position::new(u32::try_from(index + 1).unwrap_or(u32::MAX), 1)
 }
 
 /// Whether a value, or the line, begins with `{{`: within other text it means itself.

@@ -88,6 +88,8 @@ fn document(resource: &RateLimitConfig) -> Document {
         text: SourceText::default(),
         root,
         nodes: builder.nodes as usize,
+        text_bytes: 0,
+        included: Vec::new(),
     }
 }
 
@@ -99,7 +101,7 @@ struct NodeBuilder {
 impl NodeBuilder {
     fn node(&mut self, kind: Kind) -> Node {
         self.nodes = self.nodes.saturating_add(1);
-        Node { kind, position: Position { line: self.nodes, column: 1 } }
+        Node { kind, position: Position::new(self.nodes, 1) }
     }
 
     fn scalar(&mut self, text: &str, plain: bool) -> Node {

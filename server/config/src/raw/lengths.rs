@@ -36,6 +36,8 @@ declare_lengths! {
     LIST_LEN_MAX = 10_000;
     /// Bytes of a prefix of user or client IDs.
     ID_PREFIX_BYTES_MAX = 64;
+    /// Files that `include` adds; each is watched.
+    INCLUDED_FILES_MAX = 1_000;
     PROVIDERS_MAX = 64;
     THRESHOLDS_MAX = tollgate_core::limit::Thresholds::MAX;
     /// Maximum names, algorithms, sources or claims in one list.

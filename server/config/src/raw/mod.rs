@@ -101,6 +101,11 @@ const fn yes() -> bool {
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(title = "tollgate.yaml"))]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawConfig {
+    /// Files with further `routes`, `limits` and `upstreams`, relative to this file. In a file's
+    /// name, `*` matches any text. Default: none. Range: at most {INCLUDED_FILES_MAX} entries.
+    ///
+    /// See `docs/routes.md#several-files`.
+    pub(super) include: Vec<String>,
     /// Process settings.
     ///
     /// Changes in this section need a restart.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use self::aliases::Alias;
-use crate::document::{Document, KeyPath, Kind, Node, Position, Scalar};
+use crate::document::{Document, KeyPath, Kind, Node, Scalar};
 use crate::report::{Issue, Issues};
 
 /// Top-level keys with this prefix are ignored, as in Compose files: they hold YAML anchors.
@@ -35,7 +35,7 @@ impl UsedAliases {
 
 /// Rewrites `document`, and reports each key that is set under both of its names.
 pub(crate) fn normalize(document: &mut Document, issues: &mut Issues) -> UsedAliases {
-    let Document { root, source, .. } = document;
+    let root = &mut document.root;
     if let Kind::Mapping(entries) = &mut root.kind {
         entries
             .retain(|(key, _)| !key.as_text().is_some_and(|key| key.starts_with(EXTENSION_PREFIX)));
@@ -58,6 +58,7 @@ pub(crate) fn normalize(document: &mut Document, issues: &mut Issues) -> UsedAli
         });
     }
     let mut used = UsedAliases::default();
+    let mut conflicts = Vec::new();
     let mut rename = |node: &mut Node, parent: &KeyPath<'_>, renamed: Alias| {
         let (Kind::Mapping(entries), (alias, name)) = (&mut node.kind, renamed) else { return };
         let find = |name| entries.iter().position(|(key, _)| key.as_text() == Some(name));
@@ -67,12 +68,7 @@ pub(crate) fn normalize(document: &mut Document, issues: &mut Issues) -> UsedAli
             used.0.insert(parent.key(name).to_string(), renamed);
             return;
         }
-        let Position { line, column } = entries.remove(index).0.position;
-        issues.push_with(|| {
-            let message = format!("`{alias}` and `{name}` are both set, but are the same setting");
-            let issue = Issue::with_file(source, message).with_help(format!("keep only `{name}`"));
-            Issue { line, column, path: parent.key(alias).to_string(), ..issue }
-        });
+        conflicts.push((entries.remove(index).0.position, parent.key(alias).to_string(), renamed));
     };
     for (patterns, names) in aliases::KEYS {
         for pattern in *patterns {
@@ -88,6 +84,13 @@ pub(crate) fn normalize(document: &mut Document, issues: &mut Issues) -> UsedAli
             if let Some(address) = node.as_text().and_then(listen_address) {
                 node.kind = text(&address.to_string());
             }
+        });
+    }
+    for (position, path, (alias, name)) in conflicts {
+        issues.push_with(|| {
+            let message = format!("`{alias}` and `{name}` are both set, but are the same setting");
+            let issue = document.issue_at(position, &KeyPath::Root, message);
+            Issue { path, ..issue }.with_help(format!("keep only `{name}`"))
         });
     }
     used

@@ -88,9 +88,9 @@ impl<'a> Field<'a> {
         &self.diagnostics.document
     }
 
-    /// The path as errors print it.
+    /// The path by which a message refers to this field.
     pub(super) fn path(&self) -> String {
-        self.document().path(&self.path)
+        self.document().reference(&self.path)
     }
 
     /// The last key of the path, by which messages name this field or its list.
@@ -114,7 +114,7 @@ impl<'a> Field<'a> {
 
     /// Whether this field or one of its keys has an error.
     pub(super) fn has_errors(&self) -> bool {
-        let (path, errors) = (self.path(), self.diagnostics.errors.borrow());
+        let (path, errors) = (self.document().path(&self.path), self.diagnostics.errors.borrow());
         let mut below = errors.as_slice().iter().filter_map(|issue| issue.path.strip_prefix(&path));
         below.any(|rest| rest.is_empty() || rest.starts_with('.'))
     }
@@ -189,7 +189,7 @@ impl<'a> Field<'a> {
 
     /// Reports an error in a setting that several routes may share, only once.
     pub(super) fn error_once(&self, message: impl Display, help: Option<&str>) {
-        if self.diagnostics.reported_once.borrow_mut().insert(self.path()) {
+        if self.diagnostics.reported_once.borrow_mut().insert(self.document().path(&self.path)) {
             self.error_with_help(message, help);
         }
     }

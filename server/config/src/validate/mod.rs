@@ -82,7 +82,7 @@ pub(super) fn config(
             Some(defaults) => defaults.relocate(issue)?,
             None => issue,
         };
-        Some(aliases.restore(issue))
+        Some(document.localize(aliases.restore(issue)))
     };
     let mut config = normalized_config(merged.as_ref().unwrap_or(document), base_dir, issues)
         .map_err(|report| report.filter_map(&mut restore))?;
@@ -156,7 +156,8 @@ fn add_placeholder_hint(issue: Issue, placeholders: &[Issue]) -> Issue {
     if issue.help.is_some() && is_of_request && !issue.message.contains("${") {
         return issue;
     }
-    match placeholders.iter().find(|one| (one.line, one.column) == (issue.line, issue.column)) {
+    let mut in_file = placeholders.iter().filter(|one| one.source == issue.source);
+    match in_file.find(|one| (one.line, one.column) == (issue.line, issue.column)) {
         Some(placeholder) => Issue { help: placeholder.help.clone(), ..issue },
         None => issue,
     }

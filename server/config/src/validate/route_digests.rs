@@ -48,7 +48,8 @@ pub(super) fn routes_version(
     // The routes that publish metadata are not in the file.
     let basic: Vec<_> = routes.values().map(|route| route.basic).collect();
     let id = digest_of(&json!([in_order, basic, limits, spellings]));
-    RoutesVersion { id, routes, text: root.document().text() }
+    let document = root.document();
+    RoutesVersion { id, routes, text: document.text(), included: document.included_texts() }
 }
 
 fn unhashed_keys(route: &RawRoute) -> Value {

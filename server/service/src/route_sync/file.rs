@@ -51,6 +51,9 @@ struct SavedVersion {
     /// Nanoseconds since the UNIX epoch; absent for the active version.
     #[prost(uint64, optional, tag = "2")]
     replaced_at: Option<u64>,
+    /// The texts of the included files, in order.
+    #[prost(string, repeated, tag = "3")]
+    included: Vec<String>,
 }
 
 /// Each version, and when it was replaced.
@@ -77,8 +80,11 @@ impl VersionFile {
         };
         // From now on the file must not go stale.
         decider.config().set_followed();
-        for version in saved.versions.iter().rev().filter(|it| it.text != current.text()) {
-            match Config::parse_routes(NAME, &version.text, base_dir) {
+        let is_current = |version: &SavedVersion| {
+            version.text == current.text() && version.included.iter().eq(current.included_texts())
+        };
+        for version in saved.versions.iter().rev().filter(|it| !is_current(it)) {
+            match Config::parse_routes(NAME, &version.text, &version.included, base_dir) {
                 Ok(config) if config.authorization.version.id == current.id => {}
                 Ok(config) => decider.config().restore(Replaced {
                     routes: Arc::new(authorization(&config.authorization, sources)),
@@ -151,6 +157,7 @@ fn write(path: &Path, versions: &Versions) -> io::Result<()> {
     let versions = versions.iter().map(|(version, replaced_at)| SavedVersion {
         text: version.text().to_owned(),
         replaced_at: replaced_at.map(Wall::as_nanos),
+        included: version.included_texts().map(str::to_owned).collect(),
     });
     let content = Saved { versions: versions.collect() }.encode_to_vec();
     let next = path.with_extension("next");
