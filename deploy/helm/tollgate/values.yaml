@@ -14,11 +14,11 @@ image:
 imagePullSecrets: []
 
 # The content of tollgate.yaml: limits, providers, routes and so on. The chart adds the addresses,
-# members, directories and secrets. Without limits or rate-limit files, it adds the limit `example`.
-# Edges take only `edge` from `listeners`. With a metered or credit limit, set `anonymous: false`
-# in `listeners.grpc` and `listeners.http`: see docs/kubernetes.md.
+# members, directories and secrets. Without limits, `include` or rate-limit files, it adds the limit
+# `example`. Edges take only `edge` from `listeners`. With a metered or credit limit, set
+# `anonymous: false` in `listeners.grpc` and `listeners.http`: see docs/kubernetes.md.
 config: {}
-# Further files beside tollgate.yaml, by name, such as rate-limit files or a JWKS.
+# Further files beside tollgate.yaml, by name: those of `config.include`, rate-limit files, a JWKS.
 files: {}
 # Restarts the pods when a setting changes that a reload cannot apply.
 restartOnChange: true

@@ -27,7 +27,7 @@ const CONFIG: &str = r#"{
 }"#;
 
 /// Arguments of `--set`, each on top of [`CONFIG`].
-const VARIANTS: [&str; 8] = [
+const VARIANTS: [&str; 9] = [
     "replicas=3",
     "replicas=5,edge.enabled=true,edge.autoscaling.enabled=true,edge.service.type=LoadBalancer,\
      agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api",
@@ -42,6 +42,8 @@ const VARIANTS: [&str; 8] = [
      config.cluster.tls.plaintext=send",
     "config.listeners.grpc.anonymous=false,config.listeners.http.anonymous=false,\
      config.limits.plan.metered=true,edge.enabled=true,agent.namespaces={a}",
+    "config.include={team.yaml},files.team\\.yaml=limits:\n  team:\n    by: []\n    rate: 1/s,\
+     config.route_defaults.limits={team},edge.enabled=true,agent.namespaces={a}",
 ];
 
 /// Replaces the network for the script of `helm test`, which runs each call under `timeout`.
@@ -111,8 +113,9 @@ fn pods(objects: &[Value]) -> impl Iterator<Item = &Value> {
     })
 }
 
-/// Runs `tollgate check` on a configuration whose only secrets are the directories in `mounted`.
-fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
+/// Runs `tollgate check` on a ConfigMap's `data`, with secrets only in the directories `mounted`.
+fn expect_valid(data: &Value, mounted: &[&str]) -> anyhow::Result<()> {
+    let config = data["tollgate.yaml"].as_str().context("no tollgate.yaml")?;
     let (root, ca) = (tempfile::tempdir()?, TestCa::new()?);
     let (issued, secret) = (ca.issue("localhost")?, "0123456789abcdef".repeat(2));
     for dir in mounted.iter().map(|dir| root.path().join(dir.trim_start_matches('/'))) {
@@ -130,6 +133,9 @@ fn expect_valid(config: &str, mounted: &[&str]) -> anyhow::Result<()> {
     }
     let within =
         |text: &str, dir: &str| text.replace(dir, &format!("{}{dir}", root.path().display()));
+    for (name, text) in data.as_object().into_iter().flatten() {
+        fs::write(root.path().join(name), text.as_str().context("no text")?)?;
+    }
     let file = root.path().join("tollgate.yaml");
     fs::write(&file, within(&within(config, "/run/secrets"), "/var/lib/tollgate"))?;
     let output = binary::command()?.arg("check").arg(file).output()?;
@@ -164,8 +170,7 @@ fn expect_runnable(objects: &[Value], pod: &Value, container: &Value) -> anyhow:
         if let Some(map) =
             volume.with_context(|| format!("no volume for {mount}"))?.get("configMap")
         {
-            let config = &find(objects, "ConfigMap", &map["name"])?["data"]["tollgate.yaml"];
-            expect_valid(config.as_str().context("no tollgate.yaml")?, &mounted)?;
+            expect_valid(&find(objects, "ConfigMap", &map["name"])?["data"], &mounted)?;
         }
     }
     Ok(())
@@ -299,6 +304,7 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
         ("replicas=4,config.cluster.replicas=5", "`replicas` is 4"),
         ("mode=single,replicas=5", "mode: cluster"),
         ("mode=single,edge.enabled=true,config.listeners.grpc.anonymous=false", "tokenSecretName"),
+        ("files.routes/a=b", "no directories"),
         ("replicaCount=5", "replicaCount"),
         ("edge.enable=true", "enable"),
         ("config.listeners.http.address=:80", "config.listeners.http.address"),
@@ -320,6 +326,7 @@ fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
         (VARIANTS[3], None),
         (VARIANTS[7], None),
         ("config.limits.plan.metered=true", Some("grpc.anonymous")),
+        ("config.include={a},files.a=limits:\n  b:\n    metered: true", Some("limit `b`")),
         ("config.node.shutdown_delay=15s", None),
         ("config.node.shutdown_delay=1m30s", Some("at least 120")),
         ("config.node.drain_timeout=5m", Some("at least 325")),

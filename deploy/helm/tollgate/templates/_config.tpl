@@ -31,6 +31,11 @@
 {{- if hasKey .Values.files "tollgate.yaml" -}}
 {{- fail "`files` cannot have tollgate.yaml; put its content into `config`" -}}
 {{- end -}}
+{{- range $name, $_ := .Values.files -}}
+{{- if not (regexMatch "^[-._a-zA-Z0-9]+$" $name) -}}
+{{- fail (printf "`files` cannot have `%s`: a ConfigMap has no directories, and its names have only letters, digits, `-`, `_` and `.`" $name) -}}
+{{- end -}}
+{{- end -}}
 {{- $owned := list "node.data_dir" "cluster.node" "cluster.members" "cluster.auto_join.address" "cluster.secret" "cluster.listen" "cluster.data_dir" "cluster.zone" "listeners.grpc.address" "listeners.grpc.socket" "listeners.http.address" "listeners.admin.address" "listeners.edge.address" "listeners.edge.decision_service" "upstreams.tollgate-nodes" "agent.nodes" "agent.admin.address" -}}
 {{- range $path := $owned -}}
 {{- $value := $.Values.config -}}
@@ -60,7 +65,12 @@ the values under `edge` have no effect without `edge.enabled: true`
 `failureDomain` has no effect without `config.cluster.replicas`
 {{- end }}
 {{- $billed := "" }}
-{{- range $name, $limit := .Values.config.limits }}
+{{- $limits := deepCopy (.Values.config.limits | default dict) }}
+{{- range ternary .Values.files dict (not (empty .Values.config.include)) }}
+{{- $more := (fromYaml .).limits }}
+{{- if kindIs "map" $more }}{{ $limits = merge $limits $more }}{{ end }}
+{{- end }}
+{{- range $name, $limit := $limits }}
 {{- if and (kindIs "map" $limit) (or $limit.metered (eq (toString $limit.window) "never")) }}{{ $billed = $name }}{{ end }}
 {{- end }}
 {{- range list "grpc" "http" }}
@@ -82,7 +92,7 @@ with a `shutdown_delay` of {{ $delay }} and a `drain_timeout` of {{ $drain }}, K
 
 {{/* Whether the chart adds the limit `example`. */}}
 {{- define "tollgate.hasExample" -}}
-{{- with .Values.config }}{{ if not (or .limits .ratelimit_files (dig "ratelimit" "xds" false .)) }}true{{ end }}{{ else }}true{{ end -}}
+{{- with .Values.config }}{{ if not (or .limits .include .ratelimit_files (dig "ratelimit" "xds" false .)) }}true{{ end }}{{ else }}true{{ end -}}
 {{- end -}}
 
 {{/* `config` with the defaults of every process. */}}
