@@ -21,6 +21,7 @@ mod link;
 mod native;
 mod native_fixture;
 mod native_json;
+mod openapi;
 mod path;
 mod ratelimit;
 mod repeat;
@@ -43,6 +44,7 @@ pub use keys::keys;
 pub use link::link;
 pub use native::native;
 pub use native_json::native_json;
+pub use openapi::openapi;
 pub use path::path;
 pub use ratelimit::ratelimit;
 pub use rls::rls;
@@ -56,7 +58,7 @@ pub use xfcc::xfcc;
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.
-pub const TARGETS: [(&str, Target); 21] = [
+pub const TARGETS: [(&str, Target); 22] = [
     ("rls", rls),
     ("json", json),
     ("ratelimit", ratelimit),
@@ -68,6 +70,7 @@ pub const TARGETS: [(&str, Target); 21] = [
     ("jwt", jwt),
     ("keys", keys),
     ("xfcc", xfcc),
+    ("openapi", openapi),
     ("authorize", authorize),
     ("edge", edge),
     ("body", body),

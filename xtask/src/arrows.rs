@@ -45,7 +45,10 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "admin-api", "auth", "core", "edge", "json", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
     ])),
-    ("cli", Only(&["admin-api", "config", "core", "http", "listen", "raft", "runtime", "testing"])),
+    ("openapi", Only(&["config", "core"])),
+    ("cli", Only(&[
+        "admin-api", "config", "core", "http", "listen", "openapi", "raft", "runtime", "testing",
+    ])),
     ("registry", Only(&[
         "admin-api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",

@@ -145,6 +145,7 @@ fn printing_commands_have_output_flags() {
         "tollgate openapi",
         "tollgate import",
         "tollgate import jwt-authn",
+        "tollgate import openapi",
         "tollgate create-secret",
         "tollgate salvage",
         "tollgate completion",

@@ -4,6 +4,7 @@ mod check;
 mod diagnostics;
 mod environment;
 mod include;
+mod openapi;
 mod references;
 mod reload;
 mod xds;

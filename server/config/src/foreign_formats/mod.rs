@@ -91,6 +91,17 @@ impl ForeignFile {
         Self::new(position, "a template with `{{ … }}` placeholders", help)
     }
 
+    /// An API's description, if `entry` finds the key of its version.
+    fn openapi(entry: impl Fn(&str) -> Option<Position>) -> Option<Self> {
+        let import = "`tollgate import openapi FILE --into routes/api.yaml`";
+        if let Some(position) = entry("openapi") {
+            let help = format!("convert it to routes with {import}");
+            return Some(Self::new(position, "an OpenAPI document", &help));
+        }
+        let help = format!("convert it to OpenAPI 3, and that to routes with {import}");
+        Some(Self::new(entry("swagger")?, "a Swagger 2.0 document", &help))
+    }
+
     /// An object of Kubernetes, if its keys are there; `entry` finds a key's value.
     fn kubernetes<'a>(entry: impl Fn(&str) -> Option<(Position, &'a str)>) -> Option<Self> {
         entry("apiVersion")?;
@@ -129,7 +140,9 @@ fn detect_in_tree(root: &Node) -> Option<ForeignFile> {
     let entry = |name: &str| {
         root.entry(name).map(|(position, node)| (position, node.as_text().unwrap_or_default()))
     };
-    ForeignFile::kubernetes(entry).or_else(|| gateways::detect_in_tree(root)).or_else(|| {
+    let version = |name: &str| Some(entry("info").or(entry("paths")).and(entry(name))?.0);
+    let found = ForeignFile::kubernetes(entry).or_else(|| ForeignFile::openapi(version));
+    found.or_else(|| gateways::detect_in_tree(root)).or_else(|| {
         let Kind::Mapping(entries) = &root.kind else { return None };
         let mut read = entries.iter().filter(|(key, _)| !is_extension(key));
         read.find_map(|(key, value)| entry_placeholder(root, key, value)).map(ForeignFile::template)
@@ -168,7 +181,16 @@ fn detect_in_text(text: &str) -> Option<ForeignFile> {
     });
     // Prefer the object that holds the limits.
     let object = objects.min_by_key(|object| !object.description.contains(CONFIG_MAP));
-    object.or_else(|| {
+    // Its examples may have what no configuration may, such as a repeated key.
+    let version = |key: &str| {
+        let is_version = |text: &&str| {
+            let in_json =
+                || value(text.trim_start_matches(['{', ' ', '\t']), &format!("\"{key}\""));
+            value(text, key).or_else(in_json).is_some_and(|it| it.starts_with(['2', '3']))
+        };
+        lines.iter().position(is_version).map(line)
+    };
+    object.or_else(|| ForeignFile::openapi(version)).or_else(|| {
         let index = lines.iter().position(|text| has_placeholder(text))?;
         Some(ForeignFile::template(line(index)))
     })

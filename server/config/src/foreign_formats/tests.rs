@@ -65,6 +65,20 @@ fn gateway_files_point_to_the_guide() {
 }
 
 #[test]
+fn api_descriptions_point_to_the_import() {
+    for (text, name) in [
+        ("openapi: 3.1.0\npaths: {}\n", "OpenAPI"),
+        (r#"{"info": {}, "openapi": "3.0.3"}"#, "OpenAPI"),
+        ("{\n  \"openapi\": \"3.0.3\",\n  \"a\": 1, \"a\": 2\n}", "OpenAPI"),
+        ("swagger: '2.0'\ninfo: {}\n", "Swagger"),
+    ] {
+        let Issue { message, help, .. } = only_error(text);
+        assert!(message.contains(name), "{text}: {message}");
+        assert!(help.unwrap().contains("tollgate import openapi"));
+    }
+}
+
+#[test]
 fn own_files_keep_their_errors() {
     for text in [
         "domain: d\nkind: x\n",

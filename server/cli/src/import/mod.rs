@@ -1,5 +1,7 @@
 //! `tollgate import`: converts another product's configuration.
 
+mod openapi;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -14,6 +16,7 @@ The default subcommand is `jwt-authn`. To import API keys, use
 `tollgate keys import`.
 
 Examples:
+  tollgate import openapi openapi.yaml --into routes/shop.yaml
   tollgate import jwt-authn envoy.yaml > tollgate.yaml";
 
 const JWT_AUTHN_HELP: &str = "\
@@ -40,12 +43,16 @@ enum ImportCommand {
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
+    /// Convert an OpenAPI document to routes with their authentication and scopes
+    Openapi(openapi::OpenApiArgs),
 }
 
 impl ImportArgs {
     pub(super) fn run(&self) -> CliResult {
-        let ImportCommand::JwtAuthn { file } = &self.what;
-        jwt_authn(file)
+        match &self.what {
+            ImportCommand::JwtAuthn { file } => jwt_authn(file),
+            ImportCommand::Openapi(args) => args.run(),
+        }
     }
 }
 

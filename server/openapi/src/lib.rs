@@ -1,0 +1,131 @@
+//! Converts an OpenAPI 3.0 or 3.1 document to a file of routes, for `tollgate import openapi`.
+//!
+//! `operation` reads the document, `route` makes a route of each operation, and `merge` writes them
+//! into the previous file's text. A first import merges into an empty file. Nothing here opens a
+//! file or a connection, and nothing reads the schemas of requests.
+
+mod access;
+mod document;
+mod editor;
+mod merge;
+mod names;
+mod node;
+mod operation;
+mod options;
+mod parse;
+mod route;
+mod route_file;
+mod scheme;
+mod server;
+mod target;
+mod update;
+
+use std::path::Path;
+
+use tollgate_config::{Config, Issue, Issues, Report};
+
+use self::document::Document;
+pub use self::document::{BYTES_MAX, ReadFile};
+pub use self::names::is_name;
+pub use self::options::{Options, Upstream};
+use self::route::Routes;
+use self::route_file::RouteFile;
+pub use self::target::parse_base_path;
+
+/// A file's name and content.
+#[derive(Clone, Copy, Debug)]
+pub struct File<'a> {
+    /// The path, as messages show it.
+    pub name: &'a str,
+    /// The content, which is empty for a new file.
+    pub bytes: &'a [u8],
+}
+
+/// The result of an import.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Imported {
+    /// The file of `routes` and `upstreams`.
+    pub routes: String,
+    /// The `providers` and `requirements` that the main file needs.
+    pub main_sections: String,
+    /// The number of operations in the document.
+    pub operations: usize,
+    /// The operations without security.
+    pub unsecured: Vec<ListedRoute>,
+    /// The operations with security whose routes admit anonymous callers.
+    pub open: Vec<ListedRoute>,
+    /// What changed in the previous file, and what works differently than the document says. The
+    /// lines may have control characters.
+    pub notes: Vec<String>,
+}
+
+/// A route that the user should look at.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedRoute {
+    /// The route's ID.
+    pub id: String,
+    /// The method and the path.
+    pub request: String,
+    /// The route's `auth`, unless it inherits one.
+    pub auth: Option<String>,
+}
+
+/// Imports `document`, and keeps what is hand-written in the file `into`. `read_file` supplies the
+/// files that `$ref` names.
+///
+/// # Errors
+/// The document is invalid, Tollgate cannot express it, or `into` cannot be updated without loss.
+pub fn import(
+    document: File<'_>,
+    into: Option<File<'_>>,
+    options: &Options,
+    read_file: ReadFile<'_>,
+) -> Result<Imported, Report> {
+    let mut document = Document::new(document, read_file)?;
+    let file = RouteFile::parse(into.unwrap_or(File { name: "<output>", bytes: b"" }))?;
+    let stem = into.and_then(|file| Path::new(file.name).file_stem()?.to_str());
+    let settings = options.resolve(file.settings.as_ref(), stem.unwrap_or(document.title()))?;
+    let mut notes = Vec::new();
+    let operations = operation::read_all(&mut document, &settings, &mut notes)?;
+    let routes = Routes::new(&mut document, &operations, &settings, &mut notes)?;
+    validate(&routes, &document.root.source)?;
+    let imported = Imported {
+        main_sections: routes.main_sections.clone(),
+        operations: operations.len(),
+        notes,
+        ..Imported::default()
+    };
+    merge::merge(&file, &routes, &settings, imported)
+}
+
+/// Loads the routes as a node would, so that no bound of a configuration is repeated here.
+fn validate(routes: &Routes, source: &str) -> Result<(), Report> {
+    let Err(report) = Config::parse(source, &routes.to_config(), Path::new("")) else {
+        return Ok(());
+    };
+    let mut issues = Issues::default();
+    for issue in report.issues() {
+        let index = issue.path.strip_prefix("routes[").and_then(|rest| rest.split_once(']'));
+        let route = index.and_then(|(index, _)| routes.all.get(index.parse::<usize>().ok()?));
+        let subject = route.map_or(issue.path.clone(), |route| route.target.to_string());
+        let message = format!("cannot import {subject}: {}", issue.message);
+        issues.push(Issue::with_file(source, message));
+    }
+    issues.into_report().map_or(Ok(()), Err)
+}
+
+/// Adds a note, unless it is there.
+fn note_once(notes: &mut Vec<String>, note: String) {
+    /// More than anybody reads. It also bounds the search.
+    const NOTES_MAX: usize = 200;
+    if notes.len() < NOTES_MAX && !notes.contains(&note) {
+        notes.push(note);
+    } else if notes.len() == NOTES_MAX {
+        notes.push(format!("only the first {NOTES_MAX} notes on the document are shown"));
+    }
+}
+
+#[cfg(test)]
+mod merge_tests;
+#[cfg(test)]
+mod tests;

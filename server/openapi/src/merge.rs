@@ -1,0 +1,285 @@
+//! Writes a document's routes into the text of the previous file.
+//!
+//! The result is parsed again and compared with what was meant, so an edit that goes wrong in
+//! unusual YAML is refused instead of losing a limit.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tollgate_config::{Issue, Issues, Report};
+
+use crate::access::Security;
+use crate::editor::{Editor, comment};
+use crate::names::with_hash;
+use crate::node::Node;
+use crate::options::Settings;
+use crate::parse::yaml;
+use crate::route::{Route, Routes};
+use crate::route_file::{OldRoute, RECORD, RouteFile, SETTINGS, check_size};
+use crate::target::Target;
+use crate::update::Update;
+use crate::{Imported, ListedRoute};
+
+const HEADER: &str = "\
+# Routes from an OpenAPI document. Add limits and edit freely: importing again with
+# `tollgate import openapi DOCUMENT --into THIS_FILE` keeps your changes.
+# It finds them by the `imported` comments, so leave those as they are.";
+
+struct Merger<'a> {
+    file: &'a RouteFile,
+    settings: &'a Settings<'a>,
+    editor: Editor<'a>,
+    /// The routes that the result must have.
+    expected: Vec<Node>,
+    imported: Imported,
+}
+
+pub(crate) fn merge(
+    file: &RouteFile,
+    routes: &Routes,
+    settings: &Settings<'_>,
+    imported: Imported,
+) -> Result<Imported, Report> {
+    let editor = Editor::new(&file.lines);
+    let mut merger = Merger { file, settings, editor, expected: Vec::new(), imported };
+    let line = format!("{SETTINGS}{}", settings.to_node());
+    match &file.settings {
+        Some(old) => merger.editor.replace_line(old.line as usize - 1, Some(line)),
+        None => merger.editor.insert(0, &format!("{HEADER}\n{line}")),
+    }
+    let (mut issues, mut is_new) = (Issues::default(), vec![true; routes.all.len()]);
+    for (old, found) in file.routes.iter().zip(pair(&file.routes, &routes.all)) {
+        let Some(index) = found else {
+            merger.keep_or_remove(old);
+            continue;
+        };
+        is_new[index] = false;
+        if let Err(issue) = merger.update(old, &routes.all[index]) {
+            issues.push(issue);
+        }
+    }
+    if let Some(report) = issues.into_report() {
+        return Err(report);
+    }
+    let added = routes.all.iter().zip(is_new).filter(|(_, is_new)| *is_new);
+    let added: Vec<_> = added.map(|(route, _)| route).collect();
+    // At the end of the file, the section that exists must grow before the other one starts.
+    let upstreams = if file.section("routes").is_some_and(|it| it.end == file.lines.len()) {
+        merger.add(&added);
+        merger.merge_upstreams(routes)?
+    } else {
+        let upstreams = merger.merge_upstreams(routes)?;
+        merger.add(&added);
+        upstreams
+    };
+    if merger.expected.iter().all(|route| route.get("upstream").is_none()) {
+        let note = "the document names no server, so the routes have no upstream; unless another \
+                    proxy forwards the requests, pass `--upstream http://HOST:PORT`";
+        merger.imported.notes.push(note.to_owned());
+    }
+    Ok(merger.finish(upstreams)?)
+}
+
+/// The index of each old route's operation: by its requests, or else by the operation's ID.
+fn pair(old: &[OldRoute], new: &[Route]) -> Vec<Option<usize>> {
+    let by_shape: BTreeMap<_, _> = new.iter().map(|it| it.target.shape()).zip(0..).collect();
+    let find = |old: &OldRoute| by_shape.get(&last_import(old)?.target.shape()).copied();
+    let mut found: Vec<_> = old.iter().map(find).collect();
+    let taken: BTreeSet<_> = found.iter().flatten().copied().collect();
+    let mut by_id = BTreeMap::new();
+    for (index, route) in new.iter().enumerate().filter(|(index, _)| !taken.contains(index)) {
+        let Some(id) = &route.operation_id else { continue };
+        by_id.entry(id).and_modify(|repeated| *repeated = None).or_insert(Some(index));
+    }
+    // Copies of a route move together, but two operations with one ID must not become one.
+    let mut moved = BTreeMap::new();
+    for (old, found) in old.iter().zip(&mut found).filter(|(_, found)| found.is_none()) {
+        let Some((_, last)) = &old.record else { continue };
+        let index = last.operation_id.as_ref().and_then(|id| *by_id.get(id)?);
+        *found = index.filter(|index| *moved.entry(*index).or_insert(&last.target) == &last.target);
+    }
+    found
+}
+
+/// A route's record. A hand-written route for exactly one operation counts as imported.
+fn last_import(old: &OldRoute) -> Option<Route> {
+    if let Some((_, record)) = &old.record {
+        return Some(record.clone());
+    }
+    let matches = old.node.get("match")?;
+    let is_plain = |(key, _): &(Node, Node)| ["path", "methods", "query"].contains(&key.as_str());
+    let target = Target::from_match(matches).filter(|_| matches.entries().iter().all(is_plain))?;
+    Some(Route { target, ..Route::default() })
+}
+
+impl Merger<'_> {
+    fn update(&mut self, old: &OldRoute, new: &Route) -> Result<(), Issue> {
+        let last = last_import(old).unwrap_or_default();
+        let Update { changes, record } =
+            Update::new(&old.node, &last, new, self.settings, &mut self.imported.notes)?;
+        self.editor.update(&old.node, old.lines.end, &changes);
+        let text = format!("{}  {RECORD}{}", self.indent(), record.to_record());
+        match &old.record {
+            Some((at, _)) => self.editor.replace_line(*at, Some(text)),
+            None => self.editor.insert(self.editor.content_end(old.lines.clone()), &text),
+        }
+        self.expect(old.node.with(&changes), new);
+        Ok(())
+    }
+
+    /// Removes a route whose operation is gone, unless the user has changed it.
+    fn keep_or_remove(&mut self, old: &OldRoute) {
+        let Some((record_line, last)) = &old.record else {
+            return self.expected.push(old.node.clone());
+        };
+        let (id, target) = (old.node.str_at("id").unwrap_or_default(), &last.target);
+        let written = Route { id: id.to_owned(), ..last.clone() }.to_node();
+        let edited =
+            old.node.entries().iter().filter(|(key, it)| written.get(key.as_str()) != Some(it));
+        let mut edited: Vec<_> = edited.map(|(key, _)| format!("`{}`", key.as_str())).collect();
+        let mut lines = old.lines.start..self.editor.content_end(old.lines.clone());
+        if lines.any(|at| at != *record_line && comment(&self.file.lines[at]).is_some()) {
+            edited.push("comment".to_owned());
+        }
+        if edited.is_empty() {
+            self.editor.replace(old.lines.clone(), None);
+            self.editor.replace_line(*record_line, None);
+            let note = format!("removed route `{id}`: {target} is no longer in the document");
+            return self.imported.notes.push(note);
+        }
+        self.imported.notes.push(format!(
+            "{target} is no longer in the document, but route `{id}` stays in force for its \
+             hand-written {}; move what you need to another route, and delete it",
+            edited.join(", ")
+        ));
+        self.expected.push(old.node.clone());
+    }
+
+    fn add(&mut self, routes: &[&Route]) {
+        let file = self.file;
+        let at = match file.section("routes") {
+            Some(lines) if !file.routes.is_empty() => {
+                let record = file.routes.last().and_then(|last| last.record.as_ref());
+                self.editor.content_end(lines).max(record.map_or(0, |(at, _)| at + 1))
+            }
+            _ => self.start_section("routes"),
+        };
+        let ids = self.expected.iter().filter_map(|route| route.str_at("id"));
+        let (mut ids, indent): (BTreeSet<_>, _) = (ids.map(str::to_owned).collect(), self.indent());
+        for route in routes {
+            let mut id = route.id.clone();
+            while !ids.insert(id.clone()) {
+                id = with_hash(&route.id, &format!("{id} {}", route.target.shape()));
+            }
+            if !file.routes.is_empty() {
+                self.imported.notes.push(format!("added route `{id}` for {}", route.target));
+            }
+            let node = Route { id, ..(*route).clone() }.to_node();
+            for (index, (key, value)) in node.entries().iter().enumerate() {
+                let dash = if index == 0 { '-' } else { ' ' };
+                self.editor.insert(at, &format!("{indent}{dash} {key}: {value}"));
+            }
+            self.editor.insert(at, &format!("{indent}  {RECORD}{}", route.to_record()));
+            self.expect(node, route);
+        }
+    }
+
+    /// Adds the missing upstreams. Only `--upstream` changes one, because a document's server is
+    /// often the gateway's own public address.
+    fn merge_upstreams(&mut self, routes: &Routes) -> Result<Option<Node>, Issue> {
+        let old = self.file.root.get("upstreams").cloned().unwrap_or_default();
+        if !old.is_null() {
+            old.expect_map("`upstreams`")?;
+        }
+        let mut changes = Vec::new();
+        for (name, new) in &routes.upstreams {
+            let url = new.strings_at("endpoints").concat();
+            let (value, note) = match old.get(name) {
+                Some(own) if own.get("endpoints") == new.get("endpoints") => continue,
+                Some(own) if self.settings.flags.upstream.is_some() => {
+                    // A host that only repeats the old endpoint's goes with it.
+                    let is_own = |host: &&Node| {
+                        let end = format!("://{}", host.as_str());
+                        !own.strings_at("endpoints").iter().any(|url| url.ends_with(&end))
+                    };
+                    let host = own.get("host").filter(is_own).or(new.get("host")).cloned();
+                    let endpoints = ("endpoints", new.get("endpoints").cloned());
+                    (Some(own.with(&[endpoints, ("host", host)])), format!("now forwards to {url}"))
+                }
+                Some(_) => (None, format!("keeps its endpoints, which differ from {url}")),
+                None if self.settings.all.upstream.is_some() => {
+                    (Some(new.clone()), format!("forwards to {url}"))
+                }
+                None => {
+                    let note =
+                        format!("forwards to the document's {url}; `--upstream` changes that");
+                    (Some(new.clone()), note)
+                }
+            };
+            changes.extend(value.map(|value| (&**name, Some(value))));
+            self.imported.notes.push(format!("upstream `{name}` {note}"));
+        }
+        if changes.is_empty() {
+            return Ok(self.file.root.get("upstreams").cloned());
+        }
+        match self.file.section("upstreams") {
+            Some(lines) if !old.is_null() => self.editor.update(&old, lines.end, &changes),
+            _ => {
+                let at = self.start_section("upstreams");
+                for (name, value) in old.with(&changes).entries() {
+                    self.editor.insert(at, &format!("  {name}: {value}"));
+                }
+            }
+        }
+        Ok(Some(old.with(&changes)))
+    }
+
+    /// Writes the key of an empty or absent section, and returns the place of its entries.
+    fn start_section(&mut self, name: &str) -> usize {
+        let Some(lines) = self.file.section(name) else {
+            self.editor.insert(self.file.lines.len(), &format!("{name}:"));
+            return self.file.lines.len();
+        };
+        self.editor.replace(lines.clone(), Some(format!("{name}:")));
+        self.editor.content_end(lines)
+    }
+
+    /// Notes a route of the result, and lists it if its access deserves a look.
+    fn expect(&mut self, node: Node, route: &Route) {
+        let auth = node.str_at("auth").map(str::to_owned);
+        let is_open = auth.as_deref() == Some("none")
+            || route.security == Security::Optional && auth.as_deref() != Some("deny");
+        let id = node.str_at("id").unwrap_or_default().to_owned();
+        if route.security == Security::Required && !is_open && auth != route.access.auth {
+            let wanted = route.access.auth.as_deref().unwrap_or_default();
+            let note = format!("route `{id}` keeps its own `auth` instead of `{wanted}`");
+            self.imported.notes.push(note);
+        }
+        let listed = ListedRoute { id, request: route.target.to_string(), auth };
+        if route.security == Security::Absent {
+            self.imported.unsecured.push(listed);
+        } else if is_open {
+            self.imported.open.push(listed);
+        }
+        self.expected.push(node);
+    }
+
+    /// The spaces before each route's `-`.
+    fn indent(&self) -> String {
+        let line = self.file.routes.first().map_or("  ", |it| &self.file.lines[it.lines.start]);
+        line.chars().take_while(|character| *character == ' ').collect()
+    }
+
+    fn finish(self, upstreams: Option<Node>) -> Result<Imported, Issue> {
+        let (root, text) = (&self.file.root, self.editor.finish());
+        let routes = text.replace('\n', self.file.line_end);
+        check_size(routes.len(), root)?;
+        let expected = [("routes", Some(Node::list(self.expected))), ("upstreams", upstreams)];
+        if yaml(&root.source, &text).ok() != Some(root.with(&expected)) {
+            let message = "cannot update this file without changing what is hand-written in it";
+            let help = "remove YAML anchors and aliases from the imported `match`, `auth`, \
+                        `scopes`, `allow`, `upstream` and `upstreams`";
+            return Err(root.error(message, help));
+        }
+        Ok(Imported { routes, ..self.imported })
+    }
+}

@@ -1,0 +1,216 @@
+//! Chooses a provider for each security scheme that an operation uses.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tollgate_config::{Issue, did_you_mean, excerpt};
+
+use crate::document::Document;
+use crate::names::{fit, is_name, slug, with_hash};
+use crate::node::Node;
+use crate::note_once;
+use crate::operation::Operation;
+use crate::options::Settings;
+
+/// As many as a configuration may have providers.
+const SCHEMES_MAX: usize = 64;
+
+/// Names that `auth` and the requirements' names give another meaning.
+const RESERVED: [&str; 3] = ["none", "deny", "anonymous"];
+
+/// The schemes that Tollgate can verify, by their names in the document.
+pub(crate) type Schemes = BTreeMap<String, Scheme>;
+
+pub(crate) struct Scheme {
+    pub(crate) provider: String,
+    /// The provider's settings, unless the user has named an existing one.
+    pub(crate) suggestion: Option<Suggestion>,
+    /// Whether the credential is a static secret, for which Tollgate has API keys.
+    is_key: bool,
+    /// Whether the credential needs a scope with the provider's name.
+    pub(crate) needs_own_scope: bool,
+}
+
+pub(crate) struct Suggestion {
+    pub(crate) settings: Node,
+    pub(crate) comment: &'static str,
+}
+
+pub(crate) fn read_all(
+    document: &mut Document<'_>,
+    operations: &[Operation],
+    settings: &Settings<'_>,
+    notes: &mut Vec<String>,
+) -> Result<Schemes, Issue> {
+    let uses = operations.iter().flat_map(|operation| operation.security.iter().flatten());
+    let mut used = BTreeMap::new();
+    for name in uses.map(|it| &it.name) {
+        used.entry(name.as_str()).or_insert(name);
+        if used.len() > SCHEMES_MAX {
+            let message = format!("the operations use more than {SCHEMES_MAX} security schemes");
+            return Err(name.error(message, "merge some of them"));
+        }
+    }
+    check_flags(&used, settings, &document.root.source)?;
+    let declared = declarations(document)?;
+    let mut schemes = Schemes::new();
+    for (text, name) in &used {
+        let chosen = settings.all.providers.get(*text);
+        let provider = chosen.cloned().unwrap_or_else(|| provider_name(text, &used, settings));
+        let suggestion = match declared.get(text) {
+            Some(node) => suggest(&document.resolve(node, "a security scheme")?, &provider)?,
+            None if chosen.is_some() => None,
+            None => {
+                let message = format!("the security scheme `{}` is not declared", excerpt(text));
+                let help = "add it to `components.securitySchemes`, and check that the file is \
+                            complete; or pass `--provider SCHEME=PROVIDER`";
+                return Err(name.error(message, help));
+            }
+        };
+        if suggestion.is_none() && chosen.is_none() {
+            let note = format!(
+                "Tollgate cannot verify the scheme `{}`, so the routes deny its callers; to use a \
+                 provider of yours, pass `--provider SCHEME=PROVIDER`",
+                excerpt(text)
+            );
+            note_once(notes, note);
+            continue;
+        }
+        let is_key = suggestion.as_ref().is_some_and(|it| it.settings.get("api_key").is_some());
+        let suggestion = suggestion.filter(|_| chosen.is_none());
+        let scheme = Scheme { provider, suggestion, is_key, needs_own_scope: false };
+        schemes.insert((*text).to_owned(), scheme);
+    }
+    separate_keys(&mut schemes, operations, notes);
+    Ok(schemes)
+}
+
+fn declarations(document: &mut Document<'_>) -> Result<Node, Issue> {
+    let mut node = document.root.clone();
+    for key in ["components", "securitySchemes"] {
+        let Some(inner) = node.get(key).filter(|it| !it.is_null()) else {
+            return Ok(Node::default());
+        };
+        node = document.resolve(inner, &format!("`{key}`"))?;
+    }
+    Ok(node)
+}
+
+fn check_flags(
+    used: &BTreeMap<&str, &Node>,
+    settings: &Settings<'_>,
+    source: &str,
+) -> Result<(), Issue> {
+    for (scheme, provider) in &settings.all.providers {
+        let (message, help) = if !is_name(provider) || RESERVED.contains(&&**provider) {
+            let help = "name a provider of tollgate.yaml".to_owned();
+            (format!("`--provider` has the invalid name `{}`", excerpt(provider)), help)
+        } else if settings.flags.providers.contains_key(scheme) && !used.contains_key(&**scheme) {
+            let help = did_you_mean(scheme, used.keys().copied());
+            let help = help.unwrap_or("name a scheme as the document's `security` does".to_owned());
+            (format!("`--provider` names `{}`, which no operation uses", excerpt(scheme)), help)
+        } else {
+            continue;
+        };
+        let mut issue = Issue::with_file(source, message);
+        issue.help = Some(help);
+        return Err(issue);
+    }
+    Ok(())
+}
+
+/// The scheme's name as a provider's, which no other scheme gets by accident.
+fn provider_name(scheme: &str, used: &BTreeMap<&str, &Node>, settings: &Settings<'_>) -> String {
+    let name = slug(scheme);
+    let is_taken = used.keys().any(|other| *other != scheme && slug(other) == name)
+        || settings.all.providers.values().any(|chosen| *chosen == name);
+    if name.is_empty() || RESERVED.contains(&&*name) {
+        with_hash("scheme", scheme)
+    } else if is_taken {
+        with_hash(&name, scheme)
+    } else {
+        fit(&name)
+    }
+}
+
+/// The provider for a scheme; `None` if Tollgate has no such kind.
+fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
+    let field = |key: &str| {
+        let message = format!("the security scheme has no `{key}`");
+        let help = "add it, and check that the file is complete";
+        scheme.get(key).ok_or_else(|| scheme.error(message, help))?.expect_str(&format!("`{key}`"))
+    };
+    let invalid = |key: &str, expected: &str| {
+        let value = scheme.get(key).unwrap_or(scheme);
+        let message =
+            format!("invalid `{key}` of a security scheme: `{}`", excerpt(value.as_str()));
+        Err(value.error(message, format!("expected {expected}")))
+    };
+    let one = |key: &str, value: Node| Node::map([(key, Some(value))]);
+    let key = |from: Node| one("api_key", one("from", Node::list([from])));
+    let authorization = |name: &str| {
+        let entries = [("header", "authorization"), ("scheme", name)];
+        key(Node::map(entries.map(|(key, value)| (key, Some(Node::text(value))))))
+    };
+    let variable = |suffix: &str| {
+        let name = provider.to_ascii_uppercase().replace(['-', '.'], "_");
+        let start = if name.starts_with(|it: char| it.is_ascii_digit()) { "_" } else { "" };
+        format!("${{env:{start}{name}_{suffix}}}")
+    };
+    let jwt = Node::map([
+        ("issuer", Some(Node::text(&variable("ISSUER")))),
+        ("audiences", Some(Node::texts(&[variable("AUDIENCE")]))),
+    ]);
+    let jwt = (one("jwt", jwt), "set both variables, or write the values of your tokens");
+    let is_jwt = scheme.str_at("bearerFormat").is_some_and(|it| it.eq_ignore_ascii_case("jwt"));
+    let (settings, comment) = match field("type")? {
+        "oauth2" | "openIdConnect" => jwt,
+        "http" => match &*field("scheme")?.to_ascii_lowercase() {
+            "bearer" if is_jwt => jwt,
+            "bearer" => (authorization("Bearer"), "API keys; for an issuer's tokens, use `jwt`"),
+            "basic" => (authorization("Basic"), "the password is an API key; the user is ignored"),
+            _ => return Ok(None),
+        },
+        "apiKey" => match (field("in")?, field("name")?) {
+            ("header", name) if name.eq_ignore_ascii_case("authorization") => (
+                key(one("header", Node::text(name))),
+                "if a word such as `Bearer` precedes the key, add it as `scheme`",
+            ),
+            (place @ ("header" | "query" | "cookie"), name) => {
+                (key(one(place, Node::text(name))), "keys from `tollgate keys create`")
+            }
+            _ => return invalid("in", "`header`, `query` or `cookie`"),
+        },
+        "mutualTLS" => (
+            one("certificate", one("trust", Node::texts(&["spiffe://example.invalid/"]))),
+            "write the names in your clients' certificates",
+        ),
+        _ => return invalid("type", "`apiKey`, `http`, `mutualTLS`, `oauth2` or `openIdConnect`"),
+    };
+    Ok(Some(Suggestion { settings, comment }))
+}
+
+/// Every `api_key` provider accepts every key. So where an operation takes one kind of key and not
+/// another, only a scope can keep the other out.
+fn separate_keys(schemes: &mut Schemes, operations: &[Operation], notes: &mut Vec<String>) {
+    let keys = |names: &mut dyn Iterator<Item = &str>| -> BTreeSet<String> {
+        let found = names.filter_map(|name| schemes.get(name)).filter(|scheme| scheme.is_key);
+        found.map(|scheme| scheme.provider.clone()).collect()
+    };
+    let all = keys(&mut schemes.keys().map(String::as_str));
+    let mut separate = BTreeSet::new();
+    for operation in operations {
+        let own = keys(&mut operation.security.iter().flatten().map(|it| it.name.as_str()));
+        if own != all {
+            separate.extend(own);
+        }
+    }
+    for scheme in schemes.values_mut().filter(|scheme| separate.contains(&scheme.provider)) {
+        scheme.needs_own_scope = true;
+        let name = &scheme.provider;
+        let note = format!(
+            "the document has several kinds of keys, so those for `{name}` need a scope: \
+             `tollgate keys create --client NAME --scope {name}`"
+        );
+        note_once(notes, note);
+    }
+}
