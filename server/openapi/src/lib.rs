@@ -84,7 +84,8 @@ pub fn import(
     let mut document = Document::new(document, read_file)?;
     let file = RouteFile::parse(into.unwrap_or(File { name: "<output>", bytes: b"" }))?;
     let stem = into.and_then(|file| Path::new(file.name).file_stem()?.to_str());
-    let settings = options.resolve(file.settings.as_ref(), stem.unwrap_or(document.title()))?;
+    let name = names::api_name(stem, document.title());
+    let settings = options.resolve(file.settings.as_ref(), name)?;
     let mut notes = Vec::new();
     let operations = operation::read_all(&mut document, &settings, &mut notes)?;
     let routes = Routes::new(&mut document, &operations, &settings, &mut notes)?;

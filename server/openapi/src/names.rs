@@ -33,6 +33,17 @@ pub(crate) fn slug(text: &str) -> String {
     slug
 }
 
+/// The API's name: that of its file of routes, which no other API has, or the start of its title.
+pub(crate) fn api_name(file_stem: Option<&str>, title: &str) -> String {
+    /// Leaves most of a route's ID to the operation.
+    const TITLE_BYTES_MAX: usize = 20;
+    let mut name = slug(file_stem.unwrap_or(title));
+    if file_stem.is_none() && name.len() > TITLE_BYTES_MAX {
+        name.truncate(name[..=TITLE_BYTES_MAX].rfind('-').unwrap_or(TITLE_BYTES_MAX));
+    }
+    if name.is_empty() { "api".to_owned() } else { fit(&name) }
+}
+
 /// An ASCII name, shortened if it is too long.
 pub(crate) fn fit(name: &str) -> String {
     if name.len() <= NAME_BYTES_MAX { name.to_owned() } else { with_hash(name, name) }

@@ -6,13 +6,10 @@ use std::str::FromStr;
 
 use tollgate_config::Issue;
 
-use crate::names::{is_name, slug};
+use crate::names::is_name;
 use crate::node::Node;
 use crate::server::Origin;
 use crate::target::parse_base_path;
-
-/// Bytes of the API's name, which leaves most of a route's ID to the operation.
-const API_NAME_BYTES_MAX: usize = 20;
 
 /// The flags of an import.
 #[derive(Clone, Debug, Default)]
@@ -46,10 +43,12 @@ pub(crate) struct Settings<'a> {
 }
 
 impl Options {
-    pub(crate) fn resolve(&self, saved: Option<&Node>, name: &str) -> Result<Settings<'_>, Issue> {
-        let name = format!("{:.API_NAME_BYTES_MAX$}", slug(name));
-        let name = Some(name.trim_end_matches('-')).filter(|it| !it.is_empty()).unwrap_or("api");
-        let mut settings = Settings { name: name.to_owned(), flags: self, all: self.clone() };
+    pub(crate) fn resolve(
+        &self,
+        saved: Option<&Node>,
+        name: String,
+    ) -> Result<Settings<'_>, Issue> {
+        let mut settings = Settings { name, flags: self, all: self.clone() };
         let Some(saved) = saved else { return Ok(settings) };
         let invalid = |message: String| {
             saved.error(format!("invalid recorded flag: {message}"), "correct or remove this line")

@@ -99,6 +99,13 @@ fn ids_are_valid_unique_and_stable() {
 }
 
 #[test]
+fn api_is_named_after_its_file() {
+    assert_eq!(names::api_name(Some("customer-accounts-api-v2"), "a"), "customer-accounts-api-v2");
+    assert_eq!(names::api_name(None, "Swagger Petstore - OpenAPI 3.0"), "swagger-petstore");
+    assert_eq!(names::api_name(None, ""), "api");
+}
+
+#[test]
 fn nearest_server_gives_path_and_upstream() {
     let paths = "/a: {get: {}, put: {servers: []}}
   /b:
