@@ -9,10 +9,7 @@ use tollgate_config::{Issue, excerpt};
 
 use crate::File;
 use crate::node::Node;
-use crate::parse::parse;
-
-/// Bytes of a document with all its files. Those of GitHub and Stripe have about 10 MB.
-pub const BYTES_MAX: usize = 32 << 20;
+use crate::parse::{BYTES_MAX, parse};
 
 /// References that lead to one object. A cycle exceeds this at once.
 const REFERENCES_MAX: usize = 16;

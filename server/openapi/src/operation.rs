@@ -7,7 +7,8 @@ use crate::document::Document;
 use crate::node::Node;
 use crate::note_once;
 use crate::options::{Options, Settings};
-use crate::server::{Origin, Server};
+use crate::origin::Origin;
+use crate::server::Server;
 use crate::target::Target;
 
 /// As many as a configuration may have routes.

@@ -8,7 +8,7 @@ use tollgate_config::Issue;
 
 use crate::names::is_name;
 use crate::node::Node;
-use crate::server::Origin;
+use crate::origin::Origin;
 use crate::target::parse_base_path;
 
 /// The flags of an import.

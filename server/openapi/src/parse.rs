@@ -14,11 +14,14 @@ use tollgate_config::{Issue, truncate};
 use crate::File;
 use crate::node::{Map, Node, Value};
 
+/// Bytes of a document with all its files. GitHub's has 13 MB.
+pub const BYTES_MAX: usize = 32 << 20;
+
 /// Values of one file, with its aliases expanded. A real document has one in 20 bytes or more.
 const VALUES_MAX: usize = 4_000_000;
 
 /// Bytes of one file's text, with its aliases expanded.
-const TEXT_BYTES_MAX: usize = 2 * crate::BYTES_MAX;
+const TEXT_BYTES_MAX: usize = 2 * BYTES_MAX;
 
 /// Levels of nesting, as in `serde_json`. Printing, comparing and dropping a value recurse.
 const DEPTH_MAX: usize = 128;

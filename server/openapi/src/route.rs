@@ -9,12 +9,15 @@ use crate::access::{Access, Requirements, Security};
 use crate::document::Document;
 use crate::names::{fit, slug, with_hash};
 use crate::node::Node;
+use crate::note_once;
 use crate::operation::Operation;
 use crate::options::{Settings, Upstream};
+use crate::origin::Origin;
 use crate::scheme::{self, Schemes, Suggestion};
-use crate::server::Origin;
 use crate::target::Target;
-use crate::{note_once, route_file};
+
+/// The bound of a configuration file.
+const FILE_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Routes {
     pub(crate) all: Vec<Route>,
@@ -60,7 +63,7 @@ impl Routes {
             let route =
                 Route { id: String::new(), operation_id, target, security, access, upstream };
             bytes += route.to_node().to_string().len();
-            route_file::check_size(bytes, &operation.node)?;
+            check_size(bytes, &operation.node)?;
             match by_shape.entry(route.target.shape()) {
                 Entry::Occupied(first) => check_twin(&all[*first.get()], &route, operation, notes)?,
                 Entry::Vacant(place) => {
@@ -164,6 +167,14 @@ impl<'a> Upstreams<'a> {
         self.by_name.insert(name.clone(), Node::map([endpoints, host]));
         Some(name)
     }
+}
+
+pub(crate) fn check_size(bytes: usize, at: &Node) -> Result<(), Issue> {
+    if bytes <= FILE_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!("the routes exceed the {} MiB of one file", FILE_BYTES_MAX >> 20);
+    Err(at.error(message, "split the document, and import each part into its own file"))
 }
 
 /// Two operations for the same requests share a route, if they agree on it.

@@ -11,16 +11,13 @@ use crate::File;
 use crate::editor::{is_flow, key_lines};
 use crate::node::Node;
 use crate::parse::{decode, unix_lines, yaml};
-use crate::route::Route;
+use crate::route::{Route, check_size};
 
 /// Starts the comment that records what the import wrote for a route.
 pub(crate) const RECORD: &str = "# imported: ";
 
 /// Starts the comment that records the flags.
 pub(crate) const SETTINGS: &str = "# imported with: ";
-
-/// The bound of a configuration file.
-const FILE_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct RouteFile {
     pub(crate) lines: Vec<String>,
@@ -122,14 +119,6 @@ impl RouteFile {
         let value = parsed.ok_or_else(|| damaged(&place))?.value;
         Ok(Some(Node { value, ..place }))
     }
-}
-
-pub(crate) fn check_size(bytes: usize, at: &Node) -> Result<(), Issue> {
-    if bytes <= FILE_BYTES_MAX {
-        return Ok(());
-    }
-    let message = format!("the routes exceed the {} MiB of one file", FILE_BYTES_MAX >> 20);
-    Err(at.error(message, "split the document, and import each part into its own file"))
 }
 
 fn damaged(comment: &Node) -> Issue {

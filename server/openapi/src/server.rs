@@ -1,13 +1,11 @@
 //! Reads `servers`: the path before each operation's own, and the host to forward to.
 
-use std::fmt;
-
-use http::uri::Authority;
 use tollgate_config::{Issue, excerpt};
 
 use crate::node::Node;
 use crate::note_once;
 use crate::options::Options;
+use crate::origin::Origin;
 
 /// Servers of one list that are compared with the first, and variables of one URL.
 const COMPARED_MAX: usize = 16;
@@ -19,13 +17,6 @@ pub(crate) struct Server {
     pub(crate) origin: Option<Origin>,
     /// Empty, or with a slash only at its start.
     pub(crate) path: String,
-}
-
-/// The scheme, host and port of a URL.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Origin {
-    pub(crate) is_https: bool,
-    pub(crate) authority: String,
 }
 
 impl Server {
@@ -74,27 +65,6 @@ impl Server {
         let segments = path.split(['?', '#']).next().unwrap_or_default().split('/');
         let path = segments.filter(|it| !["", "."].contains(it)).flat_map(|it| ["/", it]).collect();
         Self { origin: Origin::split(url).map(|(origin, _)| origin), path }
-    }
-}
-
-impl Origin {
-    /// The origin of an HTTP URL, and the rest.
-    pub(crate) fn split(url: &str) -> Option<(Self, &str)> {
-        let (scheme, rest) = url.split_once("://")?;
-        let is_https = scheme.eq_ignore_ascii_case("https");
-        let (text, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let authority = text.parse::<Authority>().ok()?;
-        let is_valid = (is_https || scheme.eq_ignore_ascii_case("http"))
-            && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte))
-            && !authority.host().is_empty()
-            && (authority.host() == text || authority.port_u16().is_some_and(|port| port > 0));
-        is_valid.then(|| (Self { is_https, authority: text.to_ascii_lowercase() }, rest))
-    }
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "http{}://{}", if self.is_https { "s" } else { "" }, self.authority)
     }
 }
 
