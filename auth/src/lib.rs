@@ -6,6 +6,7 @@
 
 mod algorithm;
 mod api_key;
+mod assumptions;
 mod authn_result;
 mod authorizer;
 mod body;
@@ -38,6 +39,7 @@ pub use self::api_key::{
     ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, KeySecret, KeyStatus, Minute,
     PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, SecretHash, TEXT_BYTES_MAX,
 };
+pub use self::assumptions::{Assumptions, LoggedRequest};
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
     AuthVerdict, Authorized, Authorizer, EdgeGuards, HttpProvider, OTHER_PATH_KEY, Provider,

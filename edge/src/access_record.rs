@@ -96,6 +96,8 @@ pub struct AccessRecord {
     pub settled: Option<Box<str>>,
     /// The delay that a limit imposed.
     pub queued: Option<Duration>,
+    /// The time that its decision took, on a route whose requests can wait for slots.
+    pub slot_wait: Option<Duration>,
     /// The upstream service.
     pub service: Option<Arc<str>>,
     /// The last endpoint tried.
@@ -232,6 +234,7 @@ impl AccessRecord {
             limits: None,
             settled: None,
             queued: None,
+            slot_wait: None,
             service: None,
             endpoint: None,
             attempts: 0,

@@ -104,12 +104,14 @@ impl<D: Decide> Edge<D> {
             tokio::time::sleep(READ_AHEAD_DELAY).await;
             self.read_ahead(ctx, body, conn.body_timeout).await
         };
-        let trace = record.trace.as_deref();
-        tokio::select! {
+        let (trace, start) = (record.trace.as_deref(), self.clock.monotonic());
+        let result = tokio::select! {
             biased;
             verdict = self.decide(ctx, &parts.headers, snapshot, trace, Some(state)) => Ok(verdict),
             error = failure => Err(error),
-        }
+        };
+        record.slot_wait = Some(self.clock.monotonic().since(start));
+        result
     }
 
     async fn wait(

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http_body::{Body, SizeHint};
+use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
 use crate::framing::Http2Body;
@@ -15,6 +15,8 @@ use crate::framing::PollFrame;
 pub(crate) enum ClientBody {
     Http1(Incoming),
     Http2(Http2Body),
+    /// A body that came over no connection.
+    Whole(Box<Bytes>),
     Empty,
 }
 
@@ -37,7 +39,10 @@ impl Body for ClientBody {
         match self.get_mut() {
             Self::Http1(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
             Self::Http2(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
-            Self::Empty => Poll::Ready(None),
+            Self::Whole(body) if !body.is_empty() => {
+                Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut **body)))))
+            }
+            Self::Whole(_) | Self::Empty => Poll::Ready(None),
         }
     }
 
@@ -46,6 +51,7 @@ impl Body for ClientBody {
         match self {
             Self::Http1(body) => body.is_end_stream(),
             Self::Http2(body) => body.is_end_stream(),
+            Self::Whole(body) => body.is_empty(),
             Self::Empty => true,
         }
     }
@@ -54,6 +60,7 @@ impl Body for ClientBody {
         match self {
             Self::Http1(body) => body.size_hint(),
             Self::Http2(body) => body.size_hint(),
+            Self::Whole(body) => SizeHint::with_exact(body.len() as u64),
             Self::Empty => SizeHint::with_exact(0),
         }
     }

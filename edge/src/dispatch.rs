@@ -117,7 +117,9 @@ impl<D: Decide> Edge<D> {
         upload: &Upload,
         future: impl Future<Output = Result<Response<ResponseBody>, UpstreamError>>,
     ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let Some(breaker) = forward.breaker_for(call.service) else { return future.await };
+        let breaker =
+            forward.breaker_for(call.service).filter(|_| self.upstreams.stand_in.is_none());
+        let Some(breaker) = breaker else { return future.await };
         let permit = self.upstreams.admit(breaker);
         let permit = permit.map_err(|open| UpstreamError::BreakerOpen(open.retry_after))?;
         let mut admitted = Admitted { permit: None, call, upload };

@@ -47,6 +47,7 @@ mod https_redirect;
 mod leg_template;
 mod meter;
 mod mirror;
+mod offline;
 mod origin;
 mod parameter_name;
 mod preflight;
@@ -127,7 +128,7 @@ pub use self::transform::{
     BodyEdits, ErrorFormat, QueryEdits, StatusMap, Transform, strip_body_headers,
 };
 pub use self::upstream::{
-    Balance, Decoded, EndpointHandle, EndpointStatus, HealthCheck, HealthCheckKind,
-    ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, UpstreamTls,
+    Balance, Decoded, EndpointHandle, EndpointStatus, HealthCheck, HealthCheckKind, NoResponse,
+    ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, StandIn, UpstreamTls,
 };
 pub use self::watch::OpenRequest;

@@ -39,7 +39,9 @@ impl<D: Decide> Edge<D> {
         upload: &Upload,
     ) -> Option<Box<PendingCopy<'a>>> {
         let route = ctx.route_id;
-        if self.upstreams.next_random() as f64 >= mirror.share * u64::MAX as f64 {
+        if self.upstreams.stand_in.is_some()
+            || self.upstreams.next_random() as f64 >= mirror.share * u64::MAX as f64
+        {
             return None;
         }
         let slot = match mirror.service.has_healthy(self.clock.monotonic()) {

@@ -6,7 +6,7 @@ use tollgate_core::time_range::TimeRange;
 use tollgate_runtime::boxed::out_of_line;
 
 use super::Authorizer;
-use crate::{AuthRequest, AuthVerdict, Denial, Identity, reasons};
+use crate::{Assumptions, AuthRequest, AuthVerdict, Denial, Identity, reasons};
 
 impl Authorizer {
     /// Authorizes a request that the proxy forwards unchanged. Waits only for a provider's keys,
@@ -38,14 +38,17 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         now: TimeRange,
     ) -> AuthVerdict<'a> {
-        self.evaluate(self, request, Some(identity), now).await
+        let assumed =
+            Assumptions { identity: Some(Arc::clone(identity)), ..Assumptions::default() };
+        self.evaluate(self, request, Some(&assumed), now).await
     }
 
-    async fn evaluate<'a>(
+    /// Like [`Self::authorize_with`]. Only the offline evaluator has assumptions.
+    pub async fn evaluate<'a>(
         &'a self,
         newer: &'a Self,
         request: &AuthRequest<'a>,
-        assumed: Option<&Arc<Identity>>,
+        assumed: Option<&Assumptions>,
         now: TimeRange,
     ) -> AuthVerdict<'a> {
         let mut verdict = AuthVerdict::undecided();

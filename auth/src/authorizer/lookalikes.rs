@@ -15,7 +15,7 @@ use super::table::Route;
 use super::{AuthVerdict, Authorizer, OTHER_PATH_KEY, ROUTE_KEY};
 use crate::limit::{Surcharge, merge_limits};
 use crate::{
-    AuthRequest, Denial, DenialKind, Identity, LimitInput, NormalizedTarget, RouteLimit, reasons,
+    Assumptions, AuthRequest, Denial, DenialKind, LimitInput, NormalizedTarget, RouteLimit, reasons,
 };
 
 impl Authorizer {
@@ -111,7 +111,7 @@ impl Authorizer {
         newer: &'a Self,
         request: &AuthRequest<'a>,
         readings: Vec<Reading<'a>>,
-        assumed: Option<&Arc<Identity>>,
+        assumed: Option<&Assumptions>,
         now: Wall,
         verdict: &mut AuthVerdict<'a>,
     ) {
@@ -135,7 +135,7 @@ impl Authorizer {
                 if own.identity.is_anonymous {
                     own.identity = Arc::clone(verdict.identity.insert(Arc::clone(identity)));
                     own.fails_open = false;
-                    let credentials = self.authenticate(route, newer, request, now).await;
+                    let credentials = self.authenticate(route, newer, request, assumed, now).await;
                     own.stripped.extend(credentials.into_iter().flat_map(|(_, carriers)| carriers));
                 } else {
                     result = Err(cause.refusal());

@@ -10,6 +10,8 @@
 //! lookalikes      the same for each route that an upstream may take the request for
 //! ```
 
+mod assumed;
+mod assumed_credentials;
 mod authorized;
 mod client_record;
 mod describe;
@@ -53,8 +55,8 @@ pub use self::table::RuleTable;
 use crate::denial::Denial;
 use crate::reasons;
 use crate::{
-    AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity, NormalizedTarget,
-    Policy, PolicyContext, PolicyResult, Renames, Requirement, RouteLimit, jwt,
+    Assumptions, AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity,
+    NormalizedTarget, Policy, PolicyContext, PolicyResult, Renames, Requirement, RouteLimit, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -156,7 +158,7 @@ impl Authorizer {
         &'a self,
         newer: &'a Self,
         request: &AuthRequest<'a>,
-        assumed: Option<&Arc<Identity>>,
+        assumed: Option<&Assumptions>,
         now: Wall,
         verdict: &mut AuthVerdict<'a>,
     ) -> Result<Authorized<'a>, Denial> {
@@ -180,14 +182,12 @@ impl Authorizer {
         if rule.edge_guards.responds && request.is_from_code() {
             return Err(Denial::new(reasons::EDGE_ROUTE));
         }
-        let (identity, stripped) = match (assumed, &rule.access) {
-            (Some(assumed), RouteAccess::Required { .. }) => (Arc::clone(assumed), Vec::new()),
-            _ => self.authenticate(rule, newer, request, now).await?,
+        let (identity, stripped) = match assumed.and_then(|it| self.assume(rule, it)) {
+            Some(identity) => (identity?, Vec::new()),
+            None => self.authenticate(rule, newer, request, assumed, now).await?,
         };
         let identity = self.apply_record(newer, identity, assumed.is_some(), verdict)?;
-        if !rule.scopes.iter().all(|scope| identity.scopes.contains(scope)) {
-            return Err(rule.forbid(&identity, reasons::SCOPE));
-        }
+        rule.check_scopes(&identity, assumed)?;
         let context = PolicyContext {
             request,
             host,
@@ -199,7 +199,9 @@ impl Authorizer {
         let evaluate = |policy: &Arc<Policy>| evaluate_policy(policy, &context, &readings);
         verdict.shadow = rule.shadow.as_ref().map(evaluate);
         for policy in &rule.allow {
-            match evaluate(policy) {
+            let logged = assumed.and_then(|it| it.logged_result(policy, &identity));
+            let of_log = |held| if held { PolicyResult::Allow } else { PolicyResult::Deny };
+            match logged.map_or_else(|| evaluate(policy), of_log) {
                 PolicyResult::Allow => {}
                 PolicyResult::Deny => return Err(rule.forbid(&identity, reasons::POLICY)),
                 PolicyResult::Error(reason) => {
@@ -344,6 +346,7 @@ impl Authorizer {
         rule: &'a Rule,
         newer: &'a Self,
         request: &AuthRequest<'a>,
+        assumed: Option<&Assumptions>,
         now: Wall,
     ) -> Result<(Arc<Identity>, Vec<Carrier<'a>>), Denial> {
         let (requirement, providers) = match &rule.access {
@@ -351,7 +354,10 @@ impl Authorizer {
             RouteAccess::Deny => return Err(Denial::new(reasons::ROUTE)),
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };
-        let results = self.run_providers(requirement, providers, newer, request, now).await?;
+        let mut results = self.run_providers(requirement, providers, newer, request, now).await?;
+        if let Some(assumed) = assumed {
+            self.assume_credentials(&assumed.credentials, providers, now, &mut results);
+        }
         let missing = || crate::AuthnOutcome::new(AuthnResult::Missing);
         let outcome = requirement.evaluate(&|index| {
             let at = providers.binary_search(&index).ok();
@@ -359,13 +365,10 @@ impl Authorizer {
                 .map_or_else(missing, |one: &AuthnAttempt<'_>| one.outcome.clone())
         });
         let denied = match outcome.result {
-            AuthnResult::Verified(identity) => {
-                let blocking = rule.limits.iter().find_map(|limit| limit.blocking_claim(&identity));
-                let Some(claim) = blocking.cloned().map(Arc::new) else {
-                    return Ok((identity, carriers_to_strip(&results)));
-                };
-                Denial::from(CredentialError::Token(jwt::JwtError::UnusableClaim(claim)))
-            }
+            AuthnResult::Verified(identity) => match rule.check_claims(&identity) {
+                Ok(()) => return Ok((identity, carriers_to_strip(&results))),
+                Err(denial) => denial,
+            },
             AuthnResult::Missing => Denial::new(reasons::NO_CREDENTIALS),
             AuthnResult::Invalid(invalid) => {
                 // Where a header may carry either, text without a token's form was meant as a key.

@@ -141,6 +141,11 @@ impl Certificates {
         }
     }
 
+    /// The tier of all its clients.
+    pub(crate) fn tier(&self) -> Option<&str> {
+        self.settings.tier.as_deref()
+    }
+
     /// Whether the upstream gets it, too.
     pub fn is_forwarded(&self) -> bool {
         self.settings.is_forwarded

@@ -46,7 +46,7 @@ pub use self::endpoint::{ClientAuth, ClientSecret, EndpointSettings};
 pub(crate) use self::question::Question;
 pub use self::question::SentPart;
 use self::recheck::Rechecks;
-use self::response::ActiveToken;
+pub(crate) use self::response::ActiveToken;
 use self::service::Service;
 pub use self::service::{Protocol, ServiceSettings};
 use self::throttle::Throttle;

@@ -61,7 +61,7 @@ impl ActiveToken {
     }
 
     /// The caller that a service has allowed. With neither a credential nor a name, it is anonymous.
-    pub(super) fn from_service(
+    pub(crate) fn from_service(
         claims: Claims,
         bytes: usize,
         has_credential: bool,

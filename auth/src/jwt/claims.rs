@@ -15,7 +15,7 @@ const SECONDS_MAX: u64 = u64::MAX / NANOS_PER_SECOND;
 
 /// Claims that name the client to which a token was given: RFC 9068 and Amazon Cognito, OpenID
 /// Connect, Okta, and version 1 of Microsoft's.
-const CLIENT_CLAIMS: [&str; 4] = ["client_id", "azp", "cid", "appid"];
+pub(super) const CLIENT_CLAIMS: [&str; 4] = ["client_id", "azp", "cid", "appid"];
 
 /// How far issuers backdate tokens to allow for clock skew: Microsoft adds 5 minutes to 24-hour
 /// tokens. Short lifetimes get less.

@@ -11,6 +11,7 @@
 //! read differently is refused. The libraries that parse keys and check signatures do not validate
 //! tokens; see docs/adr/identity.md.
 
+mod assumed;
 mod binding;
 mod cache;
 mod claim_mapping;
@@ -42,6 +43,7 @@ mod vectors_tests;
 #[cfg(test)]
 mod verifier_tests;
 
+pub(crate) use self::assumed::assume;
 pub use self::cache::TokenCache;
 pub use self::claim_mapping::ClaimMapping;
 pub(crate) use self::claims::RegisteredClaims;

@@ -8,9 +8,9 @@ use super::cache::{CacheKey, ProviderId};
 use super::claims::RegisteredClaims;
 use super::jws::{Jws, Signer};
 use super::{JwtError, Revocations, Settings, Token, TokenCache, VerifiedToken, strict_json};
-use crate::Unavailable;
 use crate::jwks::KeyStore;
 use crate::reasons;
+use crate::{Identity, Unavailable};
 
 /// Verifies the tokens of one issuer.
 ///
@@ -86,6 +86,11 @@ impl Verifier {
             Ok(verified) => Verification::Verified(verified),
             Err(other) => other,
         }
+    }
+
+    /// The identity of a token that a test only describes.
+    pub(crate) fn assume(&self, described: &Identity, now: Wall) -> Result<Identity, JwtError> {
+        super::assume(&self.settings, &*self.revocations, described, now)
     }
 
     /// The cached result, if it still holds. After any relevant change the token is verified

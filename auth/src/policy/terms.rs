@@ -47,6 +47,11 @@ impl Policy {
         self.bound.variables.contains(variable)
     }
 
+    /// The variables that the expression reads.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = &str> {
+        self.bound.variables.iter().map(String::as_str)
+    }
+
     /// Whether the expression reads `identity.labels`.
     pub fn reads_labels(&self) -> bool {
         self.reads(Table::Labels.name())

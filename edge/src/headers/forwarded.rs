@@ -98,6 +98,14 @@ impl ClientSource {
 }
 
 impl TrustedProxies {
+    /// The client behind a peer that has sent these headers.
+    pub fn client_behind(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
+        if !self.contains(peer.to_canonical()) {
+            return peer.to_canonical();
+        }
+        self.resolve_client(peer, &mut headers.clone()).0
+    }
+
     /// Whether this is one of them.
     pub(crate) fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();

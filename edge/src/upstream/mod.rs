@@ -40,6 +40,7 @@ mod service;
 mod simulation_tests;
 mod size_limit;
 mod slow_start;
+mod stand_in;
 mod timeouts;
 mod track_record;
 mod transport;
@@ -83,6 +84,7 @@ pub use self::retry_on::RetryOn;
 pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
+pub use self::stand_in::{NoResponse, StandIn};
 pub(crate) use self::tunnel::{Tunnel, UpgradeResponse};
 use crate::protocol::Protocol;
 
@@ -92,6 +94,8 @@ pub(crate) struct Upstreams {
     /// The state of `next_random`.
     counter: Cell<u64>,
     clock: Arc<dyn Clock>,
+    /// Present if nothing is to be sent.
+    pub(crate) stand_in: Option<Rc<dyn StandIn>>,
 }
 
 /// The head of an upstream request.
@@ -200,7 +204,8 @@ struct Attempt<'a> {
 
 impl Upstreams {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { pools: Rc::new(Pools::new(Arc::clone(&clock))), counter: Cell::default(), clock }
+        let pools = Rc::new(Pools::new(Arc::clone(&clock)));
+        Self { pools, counter: Cell::default(), clock, stand_in: None }
     }
 
     pub(crate) fn clock(&self) -> SharedClock {
@@ -210,7 +215,8 @@ impl Upstreams {
     /// Another handle to the same connections, for a task of its own.
     pub(crate) fn fork(&self) -> Self {
         let counter = Cell::new(self.next_random());
-        Self { pools: Rc::clone(&self.pools), counter, clock: Arc::clone(&self.clock) }
+        let stand_in = self.stand_in.clone();
+        Self { pools: Rc::clone(&self.pools), counter, clock: Arc::clone(&self.clock), stand_in }
     }
 
     /// Sends a request to one endpoint on a pooled or new connection; also returns whether it was

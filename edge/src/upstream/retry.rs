@@ -21,7 +21,7 @@ use super::load_balancer::{Balance, Pick, PickContext, PickError};
 use super::timeouts::Deadlines;
 use super::{
     Attempt, Call, RequestHead, Reuse, Upload, UpstreamBody, UpstreamError, Upstreams, maglev,
-    retry_on,
+    retry_on, stand_in,
 };
 
 /// An attempt that got no response.
@@ -180,6 +180,9 @@ impl Upstreams {
         upload: &Upload,
         attempts: &mut AttemptLog,
     ) -> Result<Response<UpstreamBody>, UpstreamError> {
+        if let Some(it) = &self.stand_in {
+            return out_of_line(|| stand_in::send(&**it, call, head, upload, attempts)).await;
+        }
         let service = call.service;
         let mut started = self.clock.monotonic();
         service.live().budget.deposit();

@@ -76,7 +76,16 @@ impl VerdictBuilder {
             state.delay.set(result.delay);
             state.applied.set(result.applied);
         }
-        let logged = if self.has_access_log { caller.to_logged() } else { None };
+        Self::verdict(outcome, caller, self.has_access_log)
+    }
+
+    #[inline(always)]
+    pub(super) fn verdict(
+        outcome: Result<Allowed, Denied>,
+        caller: Caller<'_>,
+        has_access_log: bool,
+    ) -> EdgeVerdict {
+        let logged = if has_access_log { caller.to_logged() } else { None };
         match outcome {
             Ok(allowed) => EdgeVerdict::Allowed(Allowed {
                 user: caller.user.map(Arc::from),

@@ -47,6 +47,7 @@ use self::decider::EdgeDecider;
 use self::decision_result::VerdictBuilder;
 pub use self::holds::{HolderThread, LedgerSender};
 use self::local_decider::LocalDecider;
+pub use self::local_decider::{Snapshot, admission_context, auth_request, to_verdict};
 use self::node_access::NodeAccess;
 use self::recorder::RequestRecorder;
 use self::remote_decider::{RemoteDecider, RemovedHeaders};

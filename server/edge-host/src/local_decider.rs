@@ -36,7 +36,7 @@ pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-messag
 const DENIAL_HEADERS: usize = 3;
 
 /// The configuration that both routes and authorizes a request.
-pub(crate) struct Snapshot(pub(super) Arc<ActiveConfig>);
+pub struct Snapshot(pub Arc<ActiveConfig>);
 
 impl Deref for Snapshot {
     type Target = RouteTable;
@@ -106,7 +106,7 @@ impl Decide for LocalDecider {
 
 /// The context entries that carry the edge's input for limits.
 #[inline]
-pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, String)> {
+pub fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, String)> {
     let Some(state) = state else { return Vec::new() };
     let abilities = [
         (MAY_WAIT_KEY, state.may_wait),
@@ -121,7 +121,7 @@ pub(super) fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, St
 }
 
 /// Converts the edge's request for the authorizer; `admission` is its [`admission_context`].
-pub(super) fn auth_request<'a>(
+pub fn auth_request<'a>(
     request: &DecisionRequest<'a>,
     admission: &'a [(&str, String)],
 ) -> AuthRequest<'a> {
@@ -149,6 +149,17 @@ pub(super) fn auth_request<'a>(
             route_index: request.route.index,
         }),
     }
+}
+
+/// The edge's verdict for a result whose holds and delay the caller has taken care of.
+pub fn to_verdict(
+    request: &DecisionRequest<'_>,
+    auth: &AuthRequest<'_>,
+    result: AuthzResult<'_>,
+) -> EdgeVerdict {
+    let DecisionResult { outcome, caller, .. } =
+        to_result(request, auth, &result.verdict, result.headers, result.quotas);
+    VerdictBuilder::verdict(outcome, caller, false)
 }
 
 /// Converts the authorizer's verdict. Inlined, so that the result is not copied.

@@ -69,6 +69,7 @@ fn add_result(line: &mut JsonObject<'_>, record: &AccessRecord) {
     line.add_some("limits", record.limits.as_deref());
     line.add_some("settled", record.settled.as_deref());
     line.add_some("queued_ms", record.queued);
+    line.add_some("slot_wait_ms", record.slot_wait);
     line.add_some("service", record.service.as_deref());
     line.add_some("endpoint", record.endpoint.as_deref());
     line.add("tries", u64::from(record.attempts));

@@ -1,10 +1,11 @@
 //! Dispatches the JSON API: parses a call, runs its resource's handler and encodes the result.
 
 use futures_util::future::BoxFuture;
-use http::HeaderValue;
 use http::header::CACHE_CONTROL;
-use tollgate_admin_api::endpoint::{Dispatch, EndpointOption, Operation};
+use http::{HeaderMap, HeaderValue};
+use tollgate_admin_api::endpoint::{Dispatch, EndpointOption, Operation, Request};
 use tollgate_admin_api::op;
+use tollgate_registry::access::Caller;
 use tollgate_service::http::FullResponse;
 
 use super::Api;
@@ -21,6 +22,18 @@ pub(crate) struct JsonRequest<'a> {
     pub(crate) query: &'a str,
     pub(crate) body: &'a [u8],
     pub(crate) call: &'a Call,
+}
+
+impl Api {
+    /// Serves an operation of this process itself, which has every role.
+    pub async fn call(&self, request: &Request) -> FullResponse {
+        let (target, endpoint) = (request.target(), request.endpoint);
+        let (path, query) = target.split_once('?').unwrap_or((&target, ""));
+        let param = endpoint.match_param(path).unwrap_or_default().to_owned();
+        let call = &Call { caller: Caller::owner(0), headers: HeaderMap::new() };
+        let route = &EndpointMatch { endpoint, param };
+        JsonRequest { route, query, body: request.body.as_bytes(), call }.respond(self).await
+    }
 }
 
 impl JsonRequest<'_> {

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use self::deserializer::NodeDeserializer;
 use self::error::{DecodeError, ErrorDetails, ErrorLocation};
 pub(crate) use self::partial::PartialDocument;
+pub(crate) use self::unknown_key::NO_SUCH_SETTING;
 use super::document::{Document, KeyPath, Node, Position};
 use super::report::{ISSUES_MAX, Issue, Issues};
 

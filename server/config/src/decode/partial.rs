@@ -12,7 +12,7 @@ use crate::report::{Issue, SourceText};
 /// A document whose valid parts were decoded.
 #[derive(Debug)]
 pub(crate) struct PartialDocument<'a> {
-    pub(super) document: &'a Document,
+    pub(crate) document: &'a Document,
     pub(super) skipped: Skipped,
     /// Paths of reported errors and of misspelled keys.
     pub(super) reported: BTreeSet<String>,

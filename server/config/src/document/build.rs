@@ -32,8 +32,15 @@ pub(crate) fn parse(source: &str, text: &str) -> Result<Document, Report> {
     let root = root.unwrap_or_else(empty);
     let text = SourceText::new(text);
     let Cost { nodes, text_bytes } = spent;
-    let document =
-        Document { source, text: text.clone(), root, nodes, text_bytes, included: Vec::new() };
+    let document = Document {
+        source,
+        text: text.clone(),
+        root,
+        nodes,
+        text_bytes,
+        included: Vec::new(),
+        is_offline: false,
+    };
     issues.into_result(document).map_err(|report| report.with_text(&text))
 }
 

@@ -57,6 +57,8 @@ pub struct Document {
     pub(crate) text_bytes: usize,
     /// The other files that have nodes in the tree.
     pub(crate) included: Vec<IncludedFile>,
+    /// Whether it is loaded without its secrets and certificates.
+    pub(crate) is_offline: bool,
 }
 
 /// A value with its position. An expanded alias keeps the position of its anchor.

@@ -90,6 +90,7 @@ fn document(resource: &RateLimitConfig) -> Document {
         nodes: builder.nodes as usize,
         text_bytes: 0,
         included: Vec::new(),
+        is_offline: false,
     }
 }
 

@@ -100,10 +100,8 @@ fn settings(
     let binding = raw.external_account.as_ref();
     let binding =
         binding.and_then(|it| external_account(&field.key("external_account"), it, inputs));
-    let files = ClientTls {
-        identity: None,
-        roots: (!raw.ca.is_empty()).then(|| inputs.base_dir.join(&raw.ca)),
-    };
+    let roots = (!raw.ca.is_empty()).then(|| inputs.base_dir.join(&raw.ca));
+    let files = field.client_tls(ClientTls { identity: None, roots });
     inputs.key_files.extend(files.files().cloned());
     Some(Acme {
         hosts: hosts(&field.key("hosts"), &raw.hosts, inputs),

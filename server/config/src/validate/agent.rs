@@ -58,7 +58,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) ->
     let unused = SocketAddr::from(([127, 0, 0, 1], 0));
     Agent {
         nodes: Arc::new(nodes),
-        token: token.map(|token| resolve_token(token, &inputs.base_dir)).transpose(),
+        token: token.map(|token| resolve_token(&section, token, &inputs.base_dir)).transpose(),
         address: address.unwrap_or(unused),
         socket: socket_path(&section, &raw.socket, &inputs.base_dir),
         http,

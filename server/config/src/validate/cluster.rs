@@ -231,7 +231,9 @@ fn cluster_tls(section: &Field<'_>, raw: &raw::RawClusterTls, base_dir: &Path) -
     let [cert, key, ca] = files.map(|(_, path)| base_dir.join(path));
     let clients = ClientCertPolicy { ca, crl: None, auth: ClientAuth::Require, names: Vec::new() };
     let tls = Tls::new(KeyPairFiles { cert, key }, Some(clients));
-    if let Err(error) = tls.check(Protocol::Cluster) {
+    if !section.is_offline()
+        && let Err(error) = tls.check(Protocol::Cluster)
+    {
         let key = match key_of(&tls, &error) {
             "client_ca" => "ca",
             key => key,
@@ -349,7 +351,7 @@ fn peer_secrets(
 fn peer_secret(field: &Field<'_>, text: &str, base_dir: &Path) -> Option<PeerSecret> {
     let read = match text {
         "" => Err("a cluster requires `cluster.secret`".to_owned()),
-        _ => secret::resolve_secret(text, base_dir),
+        _ => secret::resolve_secret(field, text, base_dir),
     };
     let fits = |bytes: &Vec<u8>| (SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&bytes.len());
     let read = read.and_then(|bytes| {

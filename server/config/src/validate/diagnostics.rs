@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
+use tollgate_listen::tls::ClientTls;
+
 use crate::decode::PartialDocument;
 use crate::document::KeyPath;
 use crate::quantity::{ByteSize, HumanDuration, SizeLimit};
@@ -58,6 +60,16 @@ pub(super) struct Field<'a> {
 }
 
 impl<'a> Field<'a> {
+    /// Whether the file is loaded by [`Config::load_offline`](crate::Config::load_offline).
+    pub(super) const fn is_offline(&self) -> bool {
+        self.diagnostics.document.document.is_offline
+    }
+
+    /// These files of a TLS client; offline none, because nothing connects.
+    pub(super) fn client_tls(&self, files: ClientTls) -> ClientTls {
+        if self.is_offline() { ClientTls { identity: None, roots: None } } else { files }
+    }
+
     pub(super) fn key<'b>(&'b self, name: &'b str) -> Field<'b> {
         Field { path: self.path.key(name), diagnostics: self.diagnostics }
     }

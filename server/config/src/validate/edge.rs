@@ -181,7 +181,7 @@ pub(super) fn edge_token(
     if raw.decision_token.is_empty() {
         return None;
     }
-    listener.key("decision_token").check(resolve_token(&raw.decision_token, base_dir))
+    listener.key("decision_token").check(resolve_token(listener, &raw.decision_token, base_dir))
 }
 
 /// The most permissive mode allowed for the access log.

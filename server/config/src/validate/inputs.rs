@@ -159,6 +159,9 @@ impl Inputs {
         let section = root.key("routes");
         for (index, route) in raw.routes.iter_mut().enumerate() {
             self.expand_or_warn(&section.index(index).key("resource"), &mut route.resource);
+            if root.is_offline() && without_references(&route.resource) != route.resource {
+                route.resource = format!("{STAND_IN_URL}{index}");
+            }
         }
         let section = root.key("authorization");
         for (index, revocation) in raw.authorization.revoked.iter_mut().enumerate() {
@@ -273,7 +276,13 @@ impl Inputs {
         if outline == text {
             return Some(template);
         }
-        let expanded = self.expand_for(field, text, Target::HeaderTemplate, Component::Edge)?;
+        // A test prints the headers that differ, and must have the same result on every machine.
+        let expanded = match field.is_offline() {
+            true => {
+                replace_references(text, |it| Ok(format!("[{}]", &it[2..it.len() - 1]))).ok()?
+            }
+            false => self.expand_for(field, text, Target::HeaderTemplate, Component::Edge)?,
+        };
         let template = HeaderTemplate::parse(&expanded, path, legs).ok();
         field.check(template.ok_or(INVALID_HEADER)).map(HeaderTemplate::into_sensitive)
     }

@@ -272,7 +272,9 @@ pub(super) fn listener_tls(listener: &Field<'_>, raw: &RawTls, base_dir: &Path) 
     });
     let others = extra_certificates(&section, raw, base_dir);
     let tls = Tls { pair, managed, others, clients };
-    if let Err(error) = tls.check(Protocol::Either) {
+    if !section.is_offline()
+        && let Err(error) = tls.check(Protocol::Either)
+    {
         section.key(key_of(&tls, &error)).error(error);
     }
     Some(tls)
@@ -286,7 +288,7 @@ fn extra_certificates(section: &Field<'_>, raw: &RawTls, base_dir: &Path) -> Vec
     }
     let pairs = section.items(&raw.certificates).filter_map(|(field, pair)| {
         let pair = KeyPairFiles { cert: base_dir.join(&pair.cert), key: base_dir.join(&pair.key) };
-        field.check(pair.load()).map(|_| pair)
+        (field.is_offline() || field.check(pair.load()).is_some()).then_some(pair)
     });
     pairs.collect()
 }

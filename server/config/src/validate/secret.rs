@@ -8,6 +8,7 @@ use tollgate_admin_api::placeholder::Placeholder;
 use tollgate_listen::secret_permissions;
 use tollgate_runtime::files::open_regular;
 
+use super::Field;
 use crate::BearerToken;
 use crate::report::excerpt;
 
@@ -23,17 +24,36 @@ pub(super) fn check_reference(text: &str) -> Result<(), &'static str> {
 }
 
 /// Reads the referenced bearer token.
-pub(super) fn resolve_token(text: &str, base_dir: &Path) -> Result<BearerToken, String> {
-    let bearer = [b"Bearer ", &*resolve_secret(text, base_dir)?].concat();
+pub(super) fn resolve_token(
+    field: &Field<'_>,
+    text: &str,
+    base_dir: &Path,
+) -> Result<BearerToken, String> {
+    let bearer = [b"Bearer ", &*resolve_secret(field, text, base_dir)?].concat();
     BearerToken::new(&bearer)
         .ok_or_else(|| "the bearer token contains a control character".to_owned())
+}
+
+/// Reads the referenced secret. Offline, one that cannot be read has a stand-in of a usual length,
+/// which differs for each reference.
+pub(super) fn resolve_secret(
+    field: &Field<'_>,
+    text: &str,
+    base_dir: &Path,
+) -> Result<Vec<u8>, String> {
+    match read_secret(text, base_dir) {
+        Err(_) if field.is_offline() && check_reference(text).is_ok() => {
+            Ok(format!("{text:-<64}").into_bytes())
+        }
+        read => read,
+    }
 }
 
 /// Reads the referenced secret without trailing newlines; relative paths start at `base_dir`.
 ///
 /// # Errors
 /// The reason, never including what was read.
-pub(super) fn resolve_secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, String> {
+fn read_secret(text: &str, base_dir: &Path) -> Result<Vec<u8>, String> {
     let secret = match parse_reference(text) {
         Some(("file", path)) => read(&base_dir.join(path)),
         Some(("env", name)) => std::env::var(name)
@@ -81,7 +101,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let read = |text: &str| {
             std::fs::write(dir.path().join("secret"), text).unwrap();
-            resolve_secret("${file:secret}", dir.path())
+            read_secret("${file:secret}", dir.path())
         };
         for text in ["${CLUSTER_SECRET}\n", "{{ .Values.clusterSecret }}", "$(CLUSTER_SECRET)"] {
             let error = read(text).unwrap_err();

@@ -216,7 +216,7 @@ pub(super) fn upstream_tls(
     let file = |text: &str| (!text.is_empty()).then(|| inputs.base_dir.join(text));
     let (cert, key) = (file(&raw.cert), file(&raw.key));
     let identity = cert.zip(key).map(|(cert, key)| KeyPairFiles { cert, key });
-    let files = ClientTls { identity, roots: file(&raw.ca) };
+    let files = field.client_tls(ClientTls { identity, roots: file(&raw.ca) });
     inputs.key_files.extend(files.files().cloned());
     let fingerprint = files.fingerprint();
     let mut config = Arc::unwrap_or_clone(field.check(files.load_with(&mut inputs.system_cas))?);

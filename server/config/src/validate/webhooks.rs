@@ -53,7 +53,8 @@ fn webhook(
     }
     let roots = (!raw.ca.is_empty()).then(|| inputs.base_dir.join(&raw.ca));
     inputs.key_files.extend(roots.clone());
-    let tls = field.key("ca").check(ClientTls { identity: None, roots }.load())?;
+    let tls =
+        field.key("ca").check(field.client_tls(ClientTls { identity: None, roots }).load())?;
     let (secrets, events) = (secrets.into_iter().collect::<Option<_>>()?, raw.events().to_vec());
     Some(Webhook { name: name.into(), url: url?, secrets, events, reach, tls, timeout })
 }

@@ -9,11 +9,7 @@ use super::limit_result::retry_after;
 
 impl AuthzResult<'_> {
     /// The denial in its route's format, if that applies.
-    pub(crate) fn format(
-        &self,
-        request: &AuthRequest<'_>,
-        denial: &Denial,
-    ) -> Option<FormattedDenial> {
+    pub fn format(&self, request: &AuthRequest<'_>, denial: &Denial) -> Option<FormattedDenial> {
         let formats = &self.authorization.denial_formats;
         // Every edge that has formats names itself, and applies its own.
         if formats.is_empty() || request.context_value(EDGE_KEY).is_some() || is_grpc(request) {

@@ -48,11 +48,11 @@ pub(super) struct RequestLimits<'a> {
 
 /// One set of limits, and what a request does to it.
 #[derive(Clone, Copy)]
-struct LimitUse<'l, 'r> {
-    limits: &'l [RouteLimit],
-    identity: &'r Identity,
-    route: &'r str,
-    step: Step,
+pub(super) struct LimitUse<'l, 'r> {
+    pub(super) limits: &'l [RouteLimit],
+    pub(super) identity: &'r Identity,
+    pub(super) route: &'r str,
+    pub(super) step: Step,
 }
 
 impl<'a> RequestLimits<'a> {
@@ -122,9 +122,10 @@ impl<'a> RequestLimits<'a> {
         let route = verdict.route.map_or("", |route| &**route);
         let (limits, identity) = (&*verdict.limits, &**allowed.identity());
         let limits = LimitUse { limits, identity, route, step: Step::Route };
-        match self.previous {
-            None => self.charge(limits, limits.limits, result).await,
-            Some(previous) => out_of_line(|| self.charge_previous(previous, limits, result)).await,
+        match (self.previous, self.asker) {
+            (_, Asker::Offline(it)) => out_of_line(|| self.charge_probed(it, limits, result)).await,
+            (None, _) => self.charge(limits, limits.limits, result).await,
+            (Some(it), _) => out_of_line(|| self.charge_previous(it, limits, result)).await,
         }
         // A missing feature level is no outage, and would switch the limits off for good.
         if matches!(result.denied, Some(LimitDenial::Unavailable(error)) if error != DecideError::FeatureLevel)
@@ -178,12 +179,16 @@ impl<'a> RequestLimits<'a> {
         result: &mut LimitResult<'a>,
     ) {
         let identity = &Identity::default();
-        self.charge(LimitUse { limits, identity, route: "", step }, limits, result).await;
+        let all = LimitUse { limits, identity, route: "", step };
+        match self.asker {
+            Asker::Offline(probe) => out_of_line(|| self.charge_probed(probe, all, result)).await,
+            _ => self.charge(all, limits, result).await,
+        }
     }
 
     /// Decides on one set of limits. `originals` include the same limits, and lend `result` their
     /// names.
-    async fn charge(
+    pub(super) async fn charge(
         &self,
         LimitUse { limits, identity, route, step }: LimitUse<'_, '_>,
         originals: &'a [RouteLimit],
@@ -231,9 +236,7 @@ impl<'a> RequestLimits<'a> {
             self.judge_peek(&mut checked);
         }
         let denial = if is_peek { LimitDenial::FailedBefore } else { LimitDenial::Over };
-        if let Some(log) = self.preview {
-            log.record(applied(), &checked, is_peek);
-        }
+        self.preview.inspect(|log| log.record(applied(), &checked, is_peek));
         result.now = checked.now.epoch;
         if may_wait {
             result.delay = result.delay.max(checked.decision.delay());
@@ -248,8 +251,10 @@ impl<'a> RequestLimits<'a> {
             (original.map_or("", |it| &*it.name), limit)
         };
         result.add(matched.applied.iter().map(name), &checked.decision, denial);
-        if let Asker::Code(_) = self.asker {
-            result.add_statuses(applied(), &checked.decision);
+        match self.asker {
+            Asker::Code(_) => result.add_statuses(applied(), &checked.decision),
+            Asker::Offline(probe) => probe.record(step, &matched, &checked, &input),
+            Asker::Proxy(_) => {}
         }
         result.add_tightest(Tightest::find(&checked.plan, &checked.outcomes));
     }
@@ -315,6 +320,7 @@ impl<'a> RequestLimits<'a> {
         let envoys_id;
         (options.bill, envoys_id) = match self.asker {
             Asker::Code(ids) => (ids.map(|ids| ids.bill), None),
+            Asker::Offline(_) => (None, None),
             Asker::Proxy(id) => {
                 (self.request.context_value(BILL_KEY).and_then(tag_codec::parse_bill), id)
             }

@@ -28,7 +28,7 @@ pub(super) struct AppliedLimit<'a> {
     pub(super) limit: &'a RouteLimit,
     /// The limit's position in its list.
     pub(super) index: usize,
-    cost: u64,
+    pub(super) cost: u64,
 }
 
 impl<'a> MatchedLimits<'a> {

@@ -19,6 +19,7 @@ mod file_revocations;
 mod forward_auth;
 mod limit_result;
 mod limits;
+mod logged_limits;
 mod matched_limits;
 mod observe;
 mod overrule;
@@ -27,6 +28,7 @@ mod passthrough;
 #[cfg(test)]
 mod path_tests;
 mod preview;
+mod probe;
 mod queue;
 mod recheck;
 mod result;
@@ -68,10 +70,12 @@ pub(crate) use self::envoy::{
 pub(crate) use self::forward_auth::ProxyKind;
 use self::limit_result::{Headers, LimitResult};
 use self::limits::RequestLimits;
+pub use self::logged_limits::logged_cost;
 use self::overrule::overrule;
 pub use self::passthrough::HttpAuthz;
 use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
+pub use self::probe::{CountedLimit, Findings, Probe, UnevaluatedLimit};
 pub use self::queue::Queue;
 pub use self::recheck::{Admitted, WITHDRAWALS};
 pub use self::result::AuthzResult;
@@ -198,8 +202,9 @@ impl AuthzService {
     ) -> R {
         let call =
             CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
+        let asker = (self.api == Api::Authorize).then_some(Asker::Code(ids));
         let (response, delay) =
-            self.evaluate(active, &RouteVersion::Newest, request, call, ids, respond).await;
+            self.evaluate(active, &RouteVersion::Newest, request, call, asker, respond).await;
         after_delay(response, delay).await
     }
 
@@ -209,13 +214,14 @@ impl AuthzService {
         version: &RouteVersion,
         request: &AuthRequest<'_>,
         call: CallInfo,
-        ids: Option<&CallIds>,
+        asker: Option<Asker<'_>>,
         respond: impl FnOnce(AuthzResult<'_>) -> R,
     ) -> (R, Option<Delay>) {
         let (observation, deadline) = (self.begin(call.parent), call.deadline);
         let time = self.decider.ledger().time_range();
         let (now, previous) = (time.earliest, version.previous());
-        let (asker, queue) = (Asker::new(self.api, call.bill.as_ref(), ids), self.queue.as_ref());
+        let (asker, queue) =
+            (asker.unwrap_or(Asker::Proxy(call.bill.as_ref())), self.queue.as_ref());
         let plain = RequestLimits::new(&self.decider, active, request, now);
         let limits = RequestLimits { previous, deadline, asker, queue, ..plain };
         let (mut verdict, counted);
@@ -234,7 +240,7 @@ impl AuthzService {
                 let newest = &active.authorization.authorizer;
                 let routes = previous.map_or(newest, |previous| &previous.authorizer);
                 let authorized = match self.decider.nodes() {
-                    None => routes.authorize_with(newest, request, time).await,
+                    None => routes.evaluate(newest, request, asker.assumed(), time).await,
                     Some(nodes) => {
                         out_of_line(|| {
                             self.authorize_cached(nodes, routes, newest, request, deadline)

@@ -1,13 +1,13 @@
 //! The ledger calls of one authorization, each of which has a tag of its own.
 
-use tollgate_auth::{AuthRequest, REPORTS_END_KEY};
+use tollgate_auth::{Assumptions, AuthRequest, REPORTS_END_KEY};
 use tollgate_core::bill::BillId;
 use tollgate_core::command::DecisionTag;
 use tollgate_core::key::ReservationId;
 use tollgate_nodes::tag_codec;
-use tollgate_telemetry::activity::Api;
 
 use super::context_keys::DECISION_KEY;
+use super::probe::Probe;
 use crate::call_session::CallIds;
 
 /// One set of limits. A retry may reach a node of another version, so the numbers stay.
@@ -27,12 +27,14 @@ pub(super) enum Asker<'a> {
     Proxy(Option<&'a BillId>),
     /// A caller of `Authorize`.
     Code(Option<&'a CallIds>),
+    /// `tollgate test` or `tollgate replay`.
+    Offline(&'a Probe<'a>),
 }
 
 impl<'a> Asker<'a> {
     #[inline]
-    pub(super) fn new(api: Api, bill: Option<&'a BillId>, ids: Option<&'a CallIds>) -> Self {
-        if api == Api::Authorize { Self::Code(ids) } else { Self::Proxy(bill) }
+    pub(super) const fn assumed(self) -> Option<&'a Assumptions> {
+        if let Self::Offline(probe) = self { Some(probe.assumed()) } else { None }
     }
 
     /// The ID for the request's holds, if the asker has chosen one.
@@ -40,6 +42,7 @@ impl<'a> Asker<'a> {
         match self {
             Self::Proxy(_) => request.context_value(REPORTS_END_KEY)?.parse().ok(),
             Self::Code(ids) => Some(ids?.hold),
+            Self::Offline(_) => None,
         }
     }
 
@@ -49,6 +52,7 @@ impl<'a> Asker<'a> {
         match self {
             Self::Proxy(_) => tag_codec::parse(request.context_value(DECISION_KEY)?, step as u8),
             Self::Code(ids) => Some(DecisionTag { step: step as u8, ..ids?.decision }),
+            Self::Offline(_) => None,
         }
     }
 }

@@ -65,7 +65,7 @@ fn peppers(field: &Field<'_>, raw: &[String], base_dir: &Path) -> Peppers {
     field.check_len(raw.len(), PEPPERS_MAX);
     let mut peppers = Vec::new();
     for (index, text) in raw.iter().enumerate().take(PEPPERS_MAX) {
-        let pepper = resolve_secret(text, base_dir).and_then(|bytes| match bytes.len() {
+        let pepper = resolve_secret(field, text, base_dir).and_then(|bytes| match bytes.len() {
             PEPPER_BYTES_MIN.. => Ok(bytes),
             found => Err(format!(
                 "an API key pepper must be at least {PEPPER_BYTES_MIN} bytes, found {found}"

@@ -93,7 +93,7 @@ pub(super) fn load_roots(
     inputs: &mut Inputs,
 ) -> Option<(Arc<ClientConfig>, u64)> {
     let ca = (!ca.is_empty()).then(|| inputs.base_dir.join(ca));
-    let files = ClientTls { identity: None, roots: ca };
+    let files = field.client_tls(ClientTls { identity: None, roots: ca });
     inputs.key_files.extend(files.files().cloned());
     let tls = field.key("ca").check(files.load())?;
     Some((tls, files.fingerprint()))

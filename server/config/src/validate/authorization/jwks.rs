@@ -52,12 +52,15 @@ pub(super) fn key_source(
     let read = match *key {
         "file" => {
             let path = inputs.base_dir.join(text);
-            let read = read(&path).and_then(|bytes| file_keys(&field.key(key), &bytes));
+            let read = match read(&path) {
+                Err(_) if field.is_offline() => Ok(KeySet::default()),
+                read => read.and_then(|bytes| file_keys(&field.key(key), &bytes)),
+            };
             inputs.key_files.push(path);
             read
         }
         "inline" => parse_keys(text.as_bytes()).map_err(|error| describe(&error)),
-        _ => resolve_secret(text, &inputs.base_dir)
+        _ => resolve_secret(field, text, &inputs.base_dir)
             .and_then(|bytes| KeySet::from_secret(&bytes).map_err(|error| error.to_string())),
     };
     field.key(key).check(read).map(|keys| KeySource::Local(StaticKeys::new(keys)))
@@ -103,7 +106,7 @@ fn remote_keys(
         field.key("url").warn("the JWKS cannot be fetched, so all JWTs get 503", error.to_string());
     }
     let ca = (!raw.ca.is_empty()).then(|| base_dir.join(&raw.ca));
-    let tls = ClientTls { identity: None, roots: ca.clone() };
+    let tls = field.client_tls(ClientTls { identity: None, roots: ca.clone() });
     let tls = field.key("ca").check(tls.load())?;
     let settings = Settings {
         refresh,
