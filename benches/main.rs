@@ -10,6 +10,7 @@ mod lease;
 mod ledger;
 mod load;
 mod neighbours;
+mod offline;
 mod peers;
 mod rls;
 mod scale;
@@ -74,6 +75,7 @@ enum Driver {
     Edge(edge::Arguments),
     Peers(peers::Arguments),
     Neighbours(neighbours::Arguments),
+    Offline(offline::Arguments),
     Start(start::Arguments),
     Usage(usage::Arguments),
 }
@@ -107,6 +109,7 @@ async fn measure(driver: &Driver, report: &mut Report) -> anyhow::Result<()> {
         Driver::Edge(arguments) => edge::measure(arguments, report).await,
         Driver::Peers(arguments) => peers::measure(arguments, report).await,
         Driver::Neighbours(arguments) => neighbours::measure(arguments, report).await,
+        Driver::Offline(arguments) => offline::measure(arguments, report).await,
         Driver::Start(arguments) => start::measure(arguments, report).await,
         Driver::Usage(arguments) => usage::measure(arguments, report).await,
     }

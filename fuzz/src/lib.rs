@@ -21,6 +21,7 @@ mod link;
 mod native;
 mod native_fixture;
 mod native_json;
+mod offline;
 mod openapi;
 mod path;
 mod ratelimit;
@@ -44,6 +45,7 @@ pub use keys::keys;
 pub use link::link;
 pub use native::native;
 pub use native_json::native_json;
+pub use offline::{access_log, test_file};
 pub use openapi::openapi;
 pub use path::path;
 pub use ratelimit::ratelimit;
@@ -58,8 +60,10 @@ pub use xfcc::xfcc;
 pub type Target = fn(&[u8]);
 
 /// Every target, by the name of its binary in `fuzz/run` and of its folders here.
-pub const TARGETS: [(&str, Target); 22] = [
+pub const TARGETS: [(&str, Target); 24] = [
     ("rls", rls),
+    ("access_log", access_log),
+    ("test_file", test_file),
     ("json", json),
     ("ratelimit", ratelimit),
     ("config", config),

@@ -68,6 +68,7 @@ macro_rules! replay_tests {
 }
 
 replay_tests! {
+    access_log test_file
     rls json ratelimit config xds native native_json path jwt keys xfcc authorize edge body rls_view
     authz_view check_view upstream_response usage link authorize_json openapi
 }

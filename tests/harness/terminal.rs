@@ -21,8 +21,8 @@ use crate::tollgate::ADMIN_SOCKET_VARIABLE;
 use crate::wait::{self, Probe};
 
 /// The programs on `PATH` besides Tollgate. None installs or builds anything.
-const TOOLS: [&str; 10] =
-    ["cat", "cp", "curl", "date", "mkdir", "mktemp", "openssl", "python3", "sleep", "tr"];
+const TOOLS: [&str; 11] =
+    ["cat", "cp", "curl", "date", "mkdir", "mktemp", "openssl", "python3", "sed", "sleep", "tr"];
 
 /// The timeout for one command, on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -17,6 +17,7 @@ mod holds;
 mod listeners;
 mod manual;
 mod matrix;
+mod offline;
 mod ratelimit;
 mod released;
 mod storage;

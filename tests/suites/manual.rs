@@ -51,7 +51,7 @@ fn every_documented_configuration_loads() -> anyhow::Result<()> {
             Kind::Commands if block.written_config().is_some() => refused.extend(refusal(block)?),
             Kind::Unknown => refused.push(format!("{}: nothing tests this block", block.at)),
             // A running node loads the edits in the next test.
-            Kind::Edit | Kind::Commands | Kind::Skipped => {}
+            Kind::Edit | Kind::Tests | Kind::Commands | Kind::Skipped => {}
         }
     }
     ensure!(refused.is_empty(), "{}", refused.join("\n"));

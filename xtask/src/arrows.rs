@@ -46,9 +46,6 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "testing",
     ])),
     ("openapi", Only(&["config", "core"])),
-    ("cli", Only(&[
-        "admin-api", "config", "core", "http", "listen", "openapi", "raft", "runtime", "testing",
-    ])),
     ("registry", Only(&[
         "admin-api", "auth", "config", "core", "listen", "proto", "raft", "runtime", "telemetry",
         "testing",
@@ -69,6 +66,14 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("admin", Only(&[
         "admin-api", "auth", "config", "core", "edge", "listen", "proto", "raft", "registry", "reload",
         "runtime", "service", "telemetry", "testing",
+    ])),
+    ("offline", Only(&[
+        "admin", "admin-api", "auth", "config", "core", "edge", "edge-host", "listen", "proto",
+        "registry", "reload", "service", "telemetry",
+    ])),
+    ("cli", Only(&[
+        "admin-api", "config", "core", "http", "listen", "offline", "openapi", "raft", "runtime",
+        "testing",
     ])),
     ("cluster", Only(&[
         "admin", "admin-api", "config", "core", "listen", "raft", "registry", "runtime", "service",

@@ -14,7 +14,7 @@ use crate::workspace::Workspace;
 use crate::{build_time, clients, setup, test_tools};
 
 /// The subcommands of the program `bench`.
-const DRIVERS: [&str; 13] = [
+const DRIVERS: [&str; 14] = [
     "rls",
     "authz",
     "ledger",
@@ -28,6 +28,7 @@ const DRIVERS: [&str; 13] = [
     "neighbours",
     "start",
     "usage",
+    "offline",
 ];
 
 /// The drivers that can compare two binaries of Tollgate.

@@ -90,6 +90,8 @@ Benchmarks
   bench neighbours [ARGS] how long a caller waits beside a greedy one on every listener, 60 s; an error if
                      that is more than three times as long as alone
   bench start [ARGS] the restart time of a single node with a million API keys
+  bench offline [ARGS]
+                     `replay` of ten million lines beside GoAccess, and `test` of 1,000 tests
   bench usage [ARGS] the memory, start and export of clients with full usage history
   bench build        a clean release build of HEAD, compared with its dependencies alone
 

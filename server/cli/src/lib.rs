@@ -33,11 +33,14 @@ mod keys;
 mod launch;
 mod limits;
 mod man;
+mod offline;
 pub mod output;
+mod replay;
 mod reservations;
 mod revocations;
 mod status;
 mod tail;
+mod test_command;
 mod top;
 mod usage;
 mod usage_history;
@@ -133,6 +136,10 @@ enum Command {
         #[command(flatten)]
         node: client::AdminClient,
     },
+    /// Run tests against a configuration file, without a node
+    Test(test_command::TestArgs),
+    /// Show whom a configuration file would deny, from access logs
+    Replay(replay::ReplayArgs),
     /// Print the JSON Schema of `tollgate.yaml`
     #[command(after_help = SCHEMA_HELP)]
     Schema,
@@ -263,6 +270,8 @@ pub fn run(
         Some(Command::Check { files, live, node, .. }) => {
             check::run(&files, live, &node, inspect_host)
         }
+        Some(Command::Test(test)) => test.run(),
+        Some(Command::Replay(replay)) => replay.run(),
         Some(Command::Schema) => print_document(SCHEMA),
         Some(Command::Openapi) => print_document(openapi::COMMITTED),
         Some(Command::Dashboard(dashboard)) => dashboard.run(),

@@ -94,7 +94,7 @@ async fn follow(arguments: &str) -> anyhow::Result<()> {
         ensure!(is_loopback || event["listener"] == "admin_socket", "{event}");
     }
     let visible = run(root, "git init -q; git ls-files -o --exclude-standard -x 'admin.*'").await?;
-    ensure!(visible == format!("{DIR}/tollgate.yaml\n"), "{visible}");
+    ensure!(visible == format!("{DIR}/tollgate.test.yaml\n{DIR}/tollgate.yaml\n"), "{visible}");
     Ok(())
 }
 

@@ -39,6 +39,8 @@ pub(super) enum Kind {
     /// Sections that replace those of the running configuration.
     Edit,
     LimitFile,
+    /// Tests of the configuration so far.
+    Tests,
     Commands,
     /// Output, a doctest of the client crate, or a block with a reason not to run it.
     Skipped,
@@ -49,6 +51,7 @@ impl Kind {
     fn new(language: &str, text: &str) -> Self {
         match language {
             "yaml" if text.starts_with("# in ") => Self::Edit,
+            "yaml" if text.starts_with("# tollgate.test.yaml") => Self::Tests,
             "yaml" if text.lines().any(|line| line.starts_with("domain:")) => Self::LimitFile,
             "yaml" => Self::Configuration,
             "console" | "sh" => Self::Commands,

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
+use tollgate_tests::binary;
 use tollgate_tests::certificates::{SanType, TestCa};
 use tollgate_tests::issuer::Issuer;
 use tollgate_tests::terminal::Terminal;
@@ -30,6 +31,11 @@ const LISTENERS: [(&str, &str); 3] =
     [("grpc", "127.0.0.1:8081"), ("http", "127.0.0.1:8080"), ("admin", "127.0.0.1:6070")];
 
 const SERVE: &str = "tollgate serve";
+
+/// The commands that need no node.
+const OFFLINE: [&str; 3] = ["tollgate test", "tollgate replay", "tollgate explain --config"];
+
+const TESTS_FILE: &str = "tollgate.test.yaml";
 
 /// The issuer and upstream that the pages assume.
 pub(super) struct Dependencies {
@@ -51,6 +57,8 @@ pub(super) struct PageRunner<'a> {
     file: String,
     /// The page's earlier files, by name, for examples with several processes.
     earlier: BTreeMap<String, Map<String, Value>>,
+    /// The page's latest tests.
+    tests: String,
     /// Ends with a new configuration, and when the page starts another node.
     session: Option<Session>,
 }
@@ -74,6 +82,7 @@ impl<'a> PageRunner<'a> {
             config: Map::new(),
             file: "tollgate.yaml".into(),
             earlier: BTreeMap::new(),
+            tests: String::new(),
             session: None,
         }
     }
@@ -95,6 +104,7 @@ impl<'a> PageRunner<'a> {
         match block.kind {
             Kind::Configuration => self.replace(&block.text),
             Kind::Edit => self.edit(&block.text),
+            Kind::Tests => self.run_tests(&block.text),
             Kind::Commands => self.run_commands(block).await,
             Kind::LimitFile | Kind::Skipped | Kind::Unknown => Ok(()),
         }
@@ -112,10 +122,23 @@ impl<'a> PageRunner<'a> {
 
     /// Replaces sections.
     fn edit(&mut self, text: &str) -> anyhow::Result<()> {
-        let session = self.session.as_mut().context("no node runs that could reload")?;
         self.config.extend(sections(text)?);
+        // Without a node, the page's tests load the result.
+        let Some(session) = &mut self.session else { return Ok(()) };
         session.edits += 1;
         session.write_config(self.deps, &self.config, &self.file)
+    }
+
+    /// Runs tests on the configuration as the page has it, and keeps them for its commands.
+    fn run_tests(&mut self, text: &str) -> anyhow::Result<()> {
+        let dir = tempfile::tempdir()?;
+        fs::write(dir.path().join("tollgate.yaml"), serde_json::to_string(&self.config)?)?;
+        fs::write(dir.path().join(TESTS_FILE), text)?;
+        let output = binary::command()?.current_dir(&dir).arg("test").output()?;
+        let printed = [output.stdout, output.stderr].concat();
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&printed));
+        text.clone_into(&mut self.tests);
+        Ok(())
     }
 
     /// Checks that the node has accepted each edit. The commands that rely on it have already run.
@@ -140,8 +163,12 @@ impl<'a> PageRunner<'a> {
                 self.session.insert(session)
             }
         };
+        if !self.tests.is_empty() {
+            fs::write(session.dir.path().join(TESTS_FILE), &self.tests)?;
+        }
         // Some pages are about a node that already runs.
-        let calls_node = block.text.contains("tollgate ");
+        let is_offline = OFFLINE.iter().any(|command| block.text.contains(command));
+        let calls_node = block.text.contains("tollgate ") && (starts_node || !is_offline);
         if calls_node && !starts_node && !session.has_node {
             session.terminal.start(&format!("{SERVE} --config {}", self.file))?;
         }

@@ -1,13 +1,17 @@
 //! Sends a declared operation, and gives its response the declared type.
 
 use std::marker::PhantomData;
+use std::rc::Rc;
 
 use http::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tollgate_admin_api::endpoint::{Operation, Request};
+use tollgate_core::time::Clock as _;
+use tollgate_offline::{Evaluator, OfflineConfig};
+use tollgate_runtime::clock::SystemClock;
 
-use super::{AdminClient, Session};
+use super::{AdminClient, Session, check_status};
 use crate::error::{CliError, next};
 use crate::exit::Cause;
 use crate::output::JsonOutput;
@@ -53,6 +57,16 @@ impl Session {
         let method = Method::try_from(request.endpoint.method).map_err(invalid)?;
         self.send(method, &request.target(), &request.body)
     }
+}
+
+/// Runs one operation on a configuration that no node serves, at the current time.
+pub(crate) fn call_offline<O: Operation>(
+    config: &Rc<OfflineConfig>,
+    op: &O,
+) -> Result<Reply<O::Response>, CliError> {
+    let (request, evaluator) = (encode(op)?, Evaluator::new(config, SystemClock::start().wall()));
+    let (head, body) = config.block_on(evaluator.call(&request)).into_parts();
+    check_status(head.status, body, &request.target()).map(Reply::new)
 }
 
 pub(super) fn encode(op: &impl Operation) -> Result<Request, CliError> {

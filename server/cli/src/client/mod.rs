@@ -22,7 +22,7 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tollgate_admin_api::view::ErrorBody;
 
-pub(super) use self::call::Reply;
+pub(super) use self::call::{Reply, call_offline};
 use self::connection::{ConnectionArgs, ConnectionConfig};
 use self::endpoint::Endpoint;
 pub(super) use self::list::rows;

@@ -1,16 +1,20 @@
-//! `tollgate explain`: how a running node would decide a request, and why.
+//! `tollgate explain`: how a node would decide a request, and why.
 
 mod caller;
 mod request;
 
+use std::path::PathBuf;
+
 use clap::{ArgGroup, Args};
+use tollgate_admin_api::endpoint::Operation;
 use tollgate_admin_api::op;
 use tollgate_admin_api::view::{EntryView, Explained, ExplainedDescriptor};
 
 use self::request::RequestArgs;
-use super::client::AdminClient;
+use super::client::{AdminClient, Reply, call_offline};
 use super::error::{CliError, CliResult};
 use super::exit::{Cause, Exit};
+use super::offline;
 use super::output::{
     Style, Tone, countdown, held_and_debt, limit_quota, limit_title, quota, sanitize,
 };
@@ -41,7 +45,9 @@ Examples:
   tollgate explain --domain edge --entry user=alice -o name
         print the keys of the counters
   tollgate explain --url https://api.example.com/orders/7 --header x-tenant:acme
-        a full HTTP request";
+        a full HTTP request
+  tollgate explain --config new.yaml --url http://localhost/ --as-client acme
+        by a file that no node runs yet";
 
 /// The flags that describe an HTTP request. Requiring `--url` is not enough, because clap waives a
 /// required flag that conflicts with a given one.
@@ -82,6 +88,9 @@ pub(super) struct ExplainArgs {
     /// Hits for each descriptor; 0 only reads the counters. With `--url`, the route sets the cost
     #[arg(long, value_name = "N", default_value_t = 1)]
     hits: u64,
+    /// Use this file with unused counters and no API keys, instead of a running node
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["socket", "endpoint"])]
+    config: Option<PathBuf>,
     /// Exit with 6 if the request would be denied
     #[arg(long)]
     exit_code: bool,
@@ -102,7 +111,7 @@ impl ExplainArgs {
                             pass `--domain tollgate --entry limit=NAME --entry KEY=VALUE`";
                 return Err(CliError::new(Cause::Usage, what, "tollgate explain --help"));
             }
-            let body = self.reach.call(&op::ExplainRequest { body: self.request.body(url) })?;
+            let body = self.call(&op::ExplainRequest { body: self.request.body(url) })?;
             self.reach.print(&body, request::names, request::text)?;
             let is_denied = self.exit_code && !body.read()?.allowed;
             return Ok(if is_denied { Exit::Denied } else { Exit::Success });
@@ -112,10 +121,18 @@ impl ExplainArgs {
             None => self.nearest()?,
         };
         let body = op::RateLimitJson::new(&domain, &descriptors, self.hits);
-        let body = self.reach.call(&op::Explain { body })?;
+        let body = self.call(&op::Explain { body })?;
         self.reach.print(&body, names, text)?;
         let is_denied = self.exit_code && body.read()?.overall == OVER;
         Ok(if is_denied { Exit::Denied } else { Exit::Success })
+    }
+
+    /// Calls the node, or an evaluator of the file.
+    fn call<O: Operation>(&self, op: &O) -> Result<Reply<O::Response>, CliError> {
+        match &self.config {
+            Some(path) => call_offline(&offline::load(path, self.reach.output)?, op),
+            None => self.reach.call(op),
+        }
     }
 
     /// The descriptors that are named.
@@ -127,8 +144,7 @@ impl ExplainArgs {
 
     /// The domain and the descriptor of the counter that is nearest to its limit.
     fn nearest(&self) -> Result<(String, Vec<Vec<EntryView>>), CliError> {
-        let top =
-            self.reach.call(&op::TopCounters { by: Some("fill".to_owned()), n: 20 })?.read()?;
+        let top = self.call(&op::TopCounters { by: Some("fill".to_owned()), n: 20 })?.read()?;
         let mut candidates =
             top.counters.into_iter().filter_map(|row| Some((row.domain?, row.entries?)));
         let (domain, entries) = candidates.next().ok_or_else(|| {

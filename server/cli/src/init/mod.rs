@@ -27,11 +27,13 @@ The command writes `tollgate.yaml` and prints the commands that lead to the
 first 429. All listeners bind to loopback. The edge uses port 8000, or 8080 if
 your API has that port. Callers of the gRPC and HTTP listeners need a token.
 
+`tollgate test` runs the first tests, which it writes to `tollgate.test.yaml`.
+
 It also creates the directory `.tollgate`, which git ignores. That holds the
 node's data, and except for `api` a random secret for hashing API keys.
 
 Nothing is overwritten. The command fails if `tollgate.yaml` exists, and keeps
-an existing secret.
+an existing secret and existing tests.
 
 Examples:
   tollgate init                      proxy to http://127.0.0.1:3000
@@ -42,6 +44,7 @@ Examples:
 
 const HELP_COMMAND: &str = "tollgate init --help";
 const CONFIG_FILE: &str = "tollgate.yaml";
+const TESTS_FILE: &str = "tollgate.test.yaml";
 
 /// The directory for secrets and data, as the templates name it.
 const PRIVATE_DIR: &str = ".tollgate";
@@ -110,6 +113,12 @@ fn write(dir: &Path, template: Template, upstream: &str) -> anyhow::Result<Vec<P
         bail!("cannot create {} because it would be invalid:\n{report}", file.display());
     }
     files.create_file(&file, &text, 0o644)?;
+    let tests = dir.join(TESTS_FILE);
+    if tests.symlink_metadata().is_ok() {
+        output::print_err(&format!("note: keeping the existing tests {}", tests.display()));
+    } else {
+        files.create_file(&tests, template.tests(), 0o644)?;
+    }
     Ok(files.keep())
 }
 

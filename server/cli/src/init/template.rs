@@ -57,6 +57,14 @@ impl Template {
         }
     }
 
+    /// The first tests of the configuration.
+    pub(super) fn tests(self) -> &'static str {
+        match self {
+            Self::Edge | Self::Proxy | Self::Service => include_str!("routes.test.yaml"),
+            Self::Api => include_str!("api.test.yaml"),
+        }
+    }
+
     /// The commands up to the first 429. `file` is quoted for a shell.
     pub(super) fn next_steps(self, file: &str, upstream: &str) -> String {
         let port = edge_port(upstream);

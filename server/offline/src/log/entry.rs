@@ -1,0 +1,271 @@
+//! One request of an access log, whatever its format.
+
+use std::fmt::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use tollgate_auth::{Identity, LoggedRequest, reasons};
+use tollgate_core::error_code::ErrorCode;
+use tollgate_core::time::Wall;
+use tollgate_edge::NoResponse;
+
+use super::responses::Response;
+use crate::evaluator::{LogDetails, Request, Upstream, UpstreamResponse};
+
+/// A longer duration is a mistake of its unit.
+const DURATION_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+/// Denials for a credential or a record, which a replay cannot check.
+const REJECTIONS: [ErrorCode; 10] = [
+    reasons::UNKNOWN_KEY,
+    reasons::EXPIRED_KEY,
+    reasons::REVOKED_KEY,
+    reasons::SUSPENDED_KEY,
+    reasons::KEY_NETWORK,
+    reasons::BLOCKED,
+    reasons::CLIENT_SUSPENDED,
+    reasons::CLIENT_PROVIDER,
+    reasons::SERVICE_FORBIDDEN,
+    reasons::SEVERAL_CREDENTIALS,
+];
+
+/// Denials by a scope or a policy.
+const REFUSALS: [ErrorCode; 6] = [
+    reasons::SCOPE,
+    reasons::POLICY,
+    reasons::POLICY_FAILED,
+    reasons::POLICY_MISSING,
+    reasons::POLICY_TYPE,
+    reasons::POLICY_TOO_COSTLY,
+];
+
+/// A request as its line describes it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Entry {
+    /// When it began, if the line says so; otherwise when it ended.
+    pub time: Wall,
+    /// The name of the line's format.
+    pub format: &'static str,
+    pub(super) method: Method,
+    /// The path and the query, in printable ASCII.
+    pub target: Box<str>,
+    pub(super) has_query: bool,
+    pub(super) host: Option<Box<str>>,
+    pub(super) peer: Option<IpAddr>,
+    pub(super) status: Option<u16>,
+    pub(super) duration: Option<Duration>,
+    pub(super) headers: Vec<(HeaderName, HeaderValue)>,
+    /// The headers that its format has.
+    pub(super) known_headers: Arc<[Box<str>]>,
+    /// Present if its format names callers.
+    pub(super) caller: Option<Box<Caller>>,
+    pub(super) own: Option<Box<OwnFields>>,
+}
+
+/// A line's account; empty if the request had none.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Caller {
+    pub(super) user: Option<Box<str>>,
+    pub(super) client: Option<Box<str>>,
+    pub(super) key: Option<Box<str>>,
+    pub(super) tier: Option<Box<str>>,
+}
+
+/// What only Tollgate's own log has.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct OwnFields {
+    pub(super) denial_reason: Option<Box<str>>,
+    pub(super) route: Box<str>,
+    pub(super) limits: Box<str>,
+    pub(super) settled: Box<str>,
+    /// The response that a denied request is assumed to have had.
+    pub(super) lent: Option<Response>,
+}
+
+/// Why a line is no request that can be replayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum SkipError {
+    /// It is in none of the formats.
+    #[error("not in a known format")]
+    Format,
+    /// It starts as JSON does.
+    #[error("invalid or incomplete JSON")]
+    Json,
+    /// Its time is missing or impossible.
+    #[error("no valid time")]
+    Time,
+    /// It has `OPTIONS *`, or is no HTTP request.
+    #[error("no method and path")]
+    Path,
+    /// The edge has redirected or refused it, or it was a preflight.
+    #[error("answered without a decision")]
+    Undecided,
+    /// The replay had already passed its time.
+    #[error("too far out of order")]
+    Late,
+    /// The compressed data ends or is damaged in this line.
+    #[error("the compressed file is cut off or damaged here")]
+    Cut,
+}
+
+impl Entry {
+    /// Sets the method and the target, which may be a URL. In it, `\xHH`, `\"` and `\\` are
+    /// unescaped if `is_escaped`.
+    pub(super) fn set_request(
+        &mut self,
+        method: &str,
+        url: &str,
+        is_escaped: bool,
+    ) -> Result<(), SkipError> {
+        self.method = Method::from_bytes(method.as_bytes()).map_err(|_| SkipError::Path)?;
+        let mut target = url;
+        if let Some(rest) = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")) {
+            let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+            self.host = Some(host.into());
+            target = if path.is_empty() { "/" } else { path };
+        }
+        if !target.starts_with('/') {
+            return Err(SkipError::Path);
+        }
+        self.target = encode(target, is_escaped);
+        Ok(())
+    }
+
+    /// Parses `METHOD TARGET PROTOCOL`.
+    pub(super) fn set_request_line(
+        &mut self,
+        line: &str,
+        is_escaped: bool,
+    ) -> Result<(), SkipError> {
+        let (method, rest) = line.split_once(' ').ok_or(SkipError::Path)?;
+        let url = rest.rsplit_once(" HTTP/").map_or(rest, |(url, _)| url);
+        self.set_request(method, url, is_escaped)
+    }
+
+    /// Adds a header, unless its value is `-`.
+    pub(super) fn add_header(&mut self, name: HeaderName, value: &str) {
+        if let (Some(_), Ok(value)) = (present(value), HeaderValue::from_bytes(value.as_bytes())) {
+            self.headers.push((name, value));
+        }
+    }
+
+    /// Adds `X-Forwarded-For`. Its last address stands for the peer of a line without one.
+    pub(super) fn add_forwarded_for(&mut self, mut list: &str) {
+        if self.peer.is_none() {
+            let last;
+            (list, last) = list.rsplit_once(',').unwrap_or(("", list));
+            self.peer = tollgate_edge::parse_address(last.trim());
+        }
+        self.add_header(HeaderName::from_static("x-forwarded-for"), list);
+    }
+
+    pub(super) fn set_duration(&mut self, seconds: f64) {
+        self.duration = Duration::try_from_secs_f64(seconds).ok().filter(|it| *it <= DURATION_MAX);
+    }
+
+    /// Whether Tollgate has allowed the request, if the line is its own.
+    pub(crate) fn was_allowed(&self) -> Option<bool> {
+        self.own.as_ref().map(|own| own.denial_reason.is_none() && !own.route.is_empty())
+    }
+
+    /// The request to replay. `host` is that of a line without one.
+    pub(crate) fn into_request(self, host: Option<&str>) -> Request {
+        let is_own = self.own.is_some();
+        let own = self.own.map(|own| *own).unwrap_or_default();
+        let reason = own.denial_reason.as_deref();
+        let find = |all: &[ErrorCode]| all.iter().copied().find(|it| Some(it.name()) == reason);
+        let is_unauthenticated = self.status == Some(401);
+        let is_invalid =
+            is_unauthenticated && reason.is_some_and(|it| it != reasons::NO_CREDENTIALS.name());
+        let named = self.caller.as_deref();
+        let is_unidentified = is_own
+            && (reason == Some(reasons::LIMIT.name()) || own.route.is_empty())
+            && named.is_some_and(|it| *it == Caller::default());
+        let known = LoggedRequest {
+            is_unidentified,
+            is_no_key: is_own && named.is_some_and(|it| it.client.is_some() && it.key.is_none()),
+            has_host: self.host.is_some() || host.is_some(),
+            has_query: self.has_query,
+            has_address: self.peer.is_some(),
+            has_caller: named.is_some() && !is_unidentified,
+            has_status: self.status.is_some(),
+            has_duration: self.duration.is_some(),
+            headers: self.known_headers,
+            rejection: find(&REJECTIONS).or(is_invalid.then_some(reasons::INACTIVE_TOKEN)),
+            refusal: find(&REFUSALS),
+        };
+        let caller = match self.caller {
+            // Another server logs the name in a wrong password too.
+            _ if is_unauthenticated && own.route.is_empty() => None,
+            Some(caller) if !is_unidentified => caller.into_identity(),
+            _ => Some(Identity::default()),
+        };
+        let Response { status, duration, settled } = own.lent.unwrap_or(Response {
+            // A request that was denied has no response of its upstream.
+            status: self.status.filter(|_| reason.is_none()),
+            duration: self.duration,
+            settled: own.settled,
+        });
+        let status = status.and_then(|it| StatusCode::from_u16(it).ok());
+        let upstream = match settled.contains("basis=not_sent") {
+            true => Err(NoResponse::Unreachable),
+            false => {
+                Ok(UpstreamResponse { status: status.unwrap_or_default(), ..Default::default() })
+            }
+        };
+        Request {
+            method: self.method,
+            is_secure: true,
+            host: self.host.unwrap_or_else(|| host.unwrap_or("localhost").into()),
+            target: self.target,
+            headers: HeaderMap::from_iter(self.headers),
+            peer: self.peer,
+            caller,
+            upstream: Upstream(upstream),
+            duration: duration.unwrap_or_default(),
+            log: Some(LogDetails { known, route: own.route, limits: own.limits, settled }),
+            ..Request::default()
+        }
+    }
+}
+
+impl Caller {
+    fn into_identity(self) -> Option<Identity> {
+        let Self { user, client, key, tier } = self;
+        user.as_ref().or(client.as_ref()).or(key.as_ref())?;
+        Some(Identity { user, client, key, tier, ..Identity::default() })
+    }
+}
+
+/// Logs write `-` for an absent value.
+pub(super) fn present(value: &str) -> Option<&str> {
+    Some(value).filter(|value| !matches!(*value, "" | "-"))
+}
+
+/// Percent-encodes what a request's target cannot have.
+fn encode(target: &str, is_escaped: bool) -> Box<str> {
+    let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'\\';
+    if target.bytes().all(is_plain) {
+        return target.into();
+    }
+    let (mut encoded, mut rest) = (String::with_capacity(target.len()), target.as_bytes());
+    while let Some((&first, others)) = rest.split_first() {
+        let hex =
+            others.get(1..3).and_then(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok());
+        let (byte, length) = match (first, others.first(), hex) {
+            (b'\\', Some(b'x'), Some(byte)) if is_escaped => (byte, 4),
+            (b'\\', Some(&byte @ (b'"' | b'\\')), _) if is_escaped => (byte, 2),
+            _ => (first, 1),
+        };
+        if byte.is_ascii_graphic() {
+            encoded.push(byte.into());
+        } else {
+            // Writing to a string does not fail.
+            let _ = write!(encoded, "%{byte:02X}");
+        }
+        rest = &rest[length..];
+    }
+    encoded.into()
+}

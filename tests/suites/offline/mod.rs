@@ -1,0 +1,4 @@
+//! `test`, `replay` and `explain --config`, which run a file without a node.
+
+mod commands;
+mod live_log;
