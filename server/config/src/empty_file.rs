@@ -1,7 +1,8 @@
 //! Files without content, as a failed command, a full disk or a crash leaves them.
 //!
-//! A process starts with them and warns, but a reload refuses a file that has become empty. Files
-//! of limits, keys and certificates are not examined here: they are invalid when empty.
+//! A process starts with them and warns, but a reload refuses a file that has become empty. Included
+//! files and those of limits, keys and certificates are not examined here: they are invalid when
+//! empty.
 
 use std::path::{Path, PathBuf};
 
@@ -38,10 +39,7 @@ pub(crate) fn find(document: &Document, referenced: &[PathBuf]) -> Vec<EmptyFile
     if document.root.is_null() {
         return vec![EmptyFile::Config(document.source.to_string())];
     }
-    let included = document.included.iter().filter(|file| file.is_empty);
-    let included = included.map(|file| EmptyFile::Config(file.source.to_string()));
-    let referenced = referenced.iter().filter(|path| is_empty(path)).cloned();
-    included.chain(referenced.map(EmptyFile::Referenced)).collect()
+    referenced.iter().filter(|path| is_empty(path)).cloned().map(EmptyFile::Referenced).collect()
 }
 
 /// After a crash, a file can have its length but only NULs, which would pass for a secret. `jq`

@@ -175,10 +175,6 @@ fn check_config(
 ) -> Result<(Summary, FileRole), Report> {
     let base_dir = path.parent().unwrap_or(Path::new(""));
     let (config, aliases) = Config::from_document(document, base_dir)?;
-    // A running process would refuse it.
-    if let Some(empty) = config.empty_files.iter().find(|it| matches!(it, EmptyFile::Config(_))) {
-        return Err(empty.issue().into());
-    }
     let mut loaded = config.read_files()?;
     loaded.notes.extend(check_references(document, &config)?);
     loaded.notes.extend(config.deployment_warnings.iter().cloned());

@@ -12,8 +12,6 @@ pub(crate) struct IncludedFile {
     pub(crate) text: SourceText,
     /// The number of routes in the files before it.
     pub(crate) routes_before: usize,
-    /// Whether it has no YAML value.
-    pub(crate) is_empty: bool,
 }
 
 impl Document {

@@ -14,6 +14,9 @@ use crate::document::{Document, KeyPath};
 use crate::raw::lengths::INCLUDED_FILES_MAX;
 use crate::report::{Issue, Issues};
 
+/// The link to the current files of a Kubernetes volume.
+const MOUNT_DATA: &str = "..data";
+
 /// The files that a document includes.
 #[derive(Default)]
 pub(super) struct Listing {
@@ -23,6 +26,8 @@ pub(super) struct Listing {
     pub(super) searched: Vec<PathBuf>,
     pub(super) errors: Issues,
     pub(super) warnings: Issues,
+    /// The resolved path of the main file.
+    main: PathBuf,
     /// The resolved paths of the main file and of `files`.
     seen: BTreeSet<PathBuf>,
 }
@@ -47,7 +52,8 @@ impl Listing {
             }
         };
         let own_name = Path::new(&*document.source).file_name().unwrap_or_default();
-        listing.seen.insert(resolve(&base_dir.join(own_name)));
+        listing.main = resolve(&base_dir.join(own_name));
+        listing.seen.insert(listing.main.clone());
         for (index, entry) in entries.iter().enumerate() {
             let issue = |message| document.issue(&path.index(index), message);
             match check_entry(entry) {
@@ -77,7 +83,7 @@ impl Listing {
         let found = if is_pattern {
             self.searched.push(path.to_owned());
             let dir = path.parent().unwrap_or(Path::new(""));
-            match find_matches(dir, path.file_name().unwrap_or_default()) {
+            match find_current_matches(dir, path.file_name().unwrap_or_default()) {
                 Ok(found) => found,
                 Err(error) => {
                     self.searched.push(dir.to_owned());
@@ -92,9 +98,10 @@ impl Listing {
             vec![path.to_owned()]
         };
         let before = self.files.len();
+        let has_match = is_pattern && found.iter().any(|path| resolve(path) != self.main);
         let new = found.into_iter().filter(|path| self.seen.insert(resolve(path)));
         self.files.extend(new.map(|path| ListedFile { path, entry }));
-        if self.files.len() > before {
+        if has_match || self.files.len() > before {
             return;
         }
         self.warnings.push(if is_pattern {
@@ -138,6 +145,22 @@ fn check_entry(entry: &str) -> Result<(), (&'static str, &'static str)> {
     } else {
         Ok(())
     }
+}
+
+/// Like [`find_matches`]. Kubernetes swaps `..data` first, and only then adds and removes the
+/// files' links, so `..data` decides which files there are.
+fn find_current_matches(dir: &Path, pattern: &OsStr) -> io::Result<Vec<PathBuf>> {
+    let (mut files, data) = (find_matches(dir, pattern)?, dir.join(MOUNT_DATA));
+    if !data.is_dir() {
+        return Ok(files);
+    }
+    let is_mounted = |file: &Path| fs::read_link(file).is_ok_and(|to| to.starts_with(MOUNT_DATA));
+    files.retain(|file| file.exists() || !is_mounted(file));
+    let linked: BTreeSet<_> = files.iter().map(|it| it.file_name().map(OsStr::to_owned)).collect();
+    let current = find_matches(&data, pattern)?.into_iter();
+    files.extend(current.filter(|it| !linked.contains(&it.file_name().map(OsStr::to_owned))));
+    files.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
+    Ok(files)
 }
 
 /// The matching files of `dir`, by the bytes of their names. It stops well beyond the maximum.

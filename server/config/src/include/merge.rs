@@ -11,6 +11,7 @@ use crate::document::{
     Document, FILE_BYTES_MAX, IncludedFile, KeyPath, Kind, NODES_MAX, Node, Position,
     TEXT_BYTES_MAX,
 };
+use crate::empty_file::EmptyFile;
 use crate::foreign_formats;
 use crate::report::{Issue, Issues, excerpt};
 use crate::spelling::EXTENSION_PREFIX;
@@ -72,8 +73,11 @@ impl<'a> Merger<'a> {
             Some(Kind::Sequence(routes)) => routes.len(),
             _ => 0,
         };
-        let is_empty = root.is_null();
-        self.document.included.push(IncludedFile { source, text, routes_before, is_empty });
+        // Without its routes, their requests would go to wider ones.
+        if root.is_null() {
+            return errors.push(EmptyFile::Config(source.to_string()).issue());
+        }
+        self.document.included.push(IncludedFile { source, text, routes_before });
         set_file(&mut root, u32::try_from(self.document.included.len()).unwrap_or(u32::MAX));
         match root.kind {
             Kind::Mapping(sections) => {
@@ -81,7 +85,6 @@ impl<'a> Merger<'a> {
                     self.add_section(key, value, errors);
                 }
             }
-            _ if is_empty => {}
             _ => {
                 let message = format!("expected a mapping, found {}", root.describe());
                 let issue = self.document.issue_at(root.position, &KeyPath::Root, message);
@@ -108,13 +111,17 @@ impl<'a> Merger<'a> {
             }
             return;
         };
-        if value.is_null() {
-            return;
-        }
-        let (expected, form) = match section {
-            ROUTES => (Kind::Sequence(Vec::new()), "a list"),
-            _ => (Kind::Mapping(Vec::new()), "a mapping"),
+        let (expected, form, empty) = match section {
+            ROUTES => (Kind::Sequence(Vec::new()), "a list", "[]"),
+            _ => (Kind::Mapping(Vec::new()), "a mapping", "{}"),
         };
+        if value.is_null() {
+            let message = format!("`{section}` has no value");
+            let issue = self.document.issue_at(key.position, &KeyPath::Root.key(section), message);
+            let help =
+                format!("check that the file is complete; for none, write `{section}: {empty}`");
+            return errors.push(issue.with_help(help));
+        }
         if discriminant(&value.kind) != discriminant(&expected) {
             let message = format!("`{section}` must be {form}, found {}", value.describe());
             let position = value.position_under(&key);

@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::raw::lengths::INCLUDED_FILES_MAX;
-use crate::{Config, EmptyFile, Severity, Summary, annotate, check, ratelimit};
+use crate::{Config, Severity, Summary, annotate, check, ratelimit};
 
 const MAIN: &str = "include: [routes/*.yaml]\n";
 
@@ -292,11 +292,38 @@ fn bom_and_crlf_change_nothing() {
 }
 
 #[test]
-fn empty_file_loads_but_fails_check() {
-    let files = Files::new(MAIN, &[("routes/a.yaml", "# nothing\n"), ("routes/b.yaml", "{}")]);
-    let empty = EmptyFile::Config(files.path("routes/a.yaml").display().to_string());
-    assert_eq!(files.check(MAIN_FILE), Err(empty.issue().into()));
-    assert_eq!(files.load().unwrap().empty_files, [empty]);
+fn empty_or_cut_file_is_refused() {
+    let files = Files::new(MAIN, &[("routes/b.yaml", "{}"), ("routes/c.yaml", "routes: []")]);
+    for (text, expected) in [
+        ("", "routes/a.yaml: … no settings"),
+        ("# nothing\n", "routes/a.yaml: … no settings"),
+        ("limits: {}\nroutes:\n", "routes/a.yaml:2:1: routes: … `routes: []`"),
+        ("upstreams:", "routes/a.yaml:1:1: upstreams: … `upstreams: {}`"),
+    ] {
+        files.write("routes/a.yaml", text);
+        files.assert_errors(&[expected]);
+    }
+}
+
+#[test]
+fn pattern_may_match_only_listed_files() {
+    let main = "include: [routes/a.yaml, routes/*.yaml, '*.yaml']";
+    let files = Files::new(main, &[("routes/a.yaml", &route("a"))]);
+    let warnings = files.load().unwrap().warnings;
+    files.assert_issues(&warnings, &["tollgate.yaml:1:41: include[2]: … matches no file"]);
+}
+
+#[test]
+fn mount_swap_applies_before_its_links() {
+    let files = Files::new(MAIN, &[]);
+    fs::create_dir(files.path("routes/..2")).unwrap();
+    files.write("routes/..2/added.yaml", route("added"));
+    files.write("routes/..2/kept.yaml", route("kept"));
+    symlink("..2", files.path("routes/..data")).unwrap();
+    for name in ["kept.yaml", "removed.yaml"] {
+        symlink(format!("..data/{name}"), files.path("routes").join(name)).unwrap();
+    }
+    assert_eq!(files.route_ids(), ["added", "kept"]);
 }
 
 #[test]
