@@ -28,6 +28,11 @@ impl PartialDocument<'_> {
         self.document.included.iter().map(|file| file.text.clone()).collect()
     }
 
+    /// Whether the route at this index is in an included file.
+    pub(crate) fn is_route_included(&self, index: usize) -> bool {
+        self.document.included.first().is_some_and(|file| index >= file.routes_before)
+    }
+
     /// An issue at a key path whose indexes refer to the decoded value.
     pub(crate) fn issue(&self, key_path: &KeyPath<'_>, message: impl Into<String>) -> Issue {
         let (path, position) = self.locate(key_path);

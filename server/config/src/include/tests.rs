@@ -327,6 +327,27 @@ fn mount_swap_applies_before_its_links() {
 }
 
 #[test]
+fn host_route_cannot_open_included_routes() {
+    let guarded = "routes: [{id: a, match: {path: /a}, auth: deny, upstream: api}]";
+    let main = |keys: &str| {
+        format!(
+            "{MAIN}routes: [{{id: site, match: {{hosts: [a.example], path: /*}}, auth: none, {keys}}}]
+upstreams: {{api: {{endpoints: ['a:1']}}, alias: {{endpoints: ['a:1']}}, web: {{endpoints: ['b:1']}}}}"
+        )
+    };
+    for keys in ["upstream: api", "upstream: alias", "upstream: api, priority: 1", "inherit: true"]
+    {
+        let files = Files::new(&main(keys), &[("routes/a.yaml", guarded)]);
+        files.assert_errors(&["tollgate.yaml:2: … routes[0].match.hosts"]);
+    }
+    for (keys, expected) in [("upstream: web", 1), ("upstream: api, priority: -1", 0)] {
+        let config = Files::new(&main(keys), &[("routes/a.yaml", guarded)]).load().unwrap();
+        let warnings = config.warnings.iter().filter(|it| it.path == "routes[0].match.hosts");
+        assert_eq!(warnings.count(), expected, "{keys}");
+    }
+}
+
+#[test]
 fn files_are_bounded_together() {
     let files = Files::new(MAIN, &[]);
     for number in 0..INCLUDED_FILES_MAX {

@@ -6,6 +6,7 @@ mod challenges;
 mod claimed_limits;
 mod expressions;
 mod former_names;
+mod host_routes;
 mod http_provider;
 mod introspection;
 mod jwks;

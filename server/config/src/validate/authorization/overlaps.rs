@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tollgate_auth::{EdgeGuards, RouteAccess, Rule, RuleTable};
 use tollgate_core::route::{Cover, CoveredRoute, HostPattern, Match, RouteRequest, Spellings};
 
-use super::Field;
+use super::{Field, host_routes};
 use crate::raw::{RawConfig, RawForward, RawRoute};
 
 /// Paths for which a warning looks up another request. Each lookup can scan all routes.
@@ -38,6 +38,7 @@ pub(super) fn rule_table(
         positions: positions.collect(),
     };
     all.warn_of_dead_paths();
+    host_routes::check(&section, raw, routes, &table, &all.positions);
     all.warn_of_head();
     all.warn_of_unchecked_mcp_headers();
     if settings.path_suffixes {
