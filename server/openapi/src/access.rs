@@ -29,6 +29,8 @@ pub(crate) enum Security {
     /// `{}` is one of the alternatives.
     Optional,
     Absent,
+    /// Only in a record: the operation has no security, but had some at an earlier import.
+    Lost,
 }
 
 /// Providers that must all accept a request. The first supplies the identity, and so its scopes.
@@ -114,25 +116,25 @@ fn alternative(
     schemes: &Schemes,
     note: &mut impl FnMut(&str),
 ) -> Option<Alternative> {
-    let mut by_provider = BTreeMap::<&str, (BTreeSet<String>, bool)>::new();
+    // The scopes that the document lists, and those that mark a kind of key.
+    let mut by_provider = BTreeMap::<&str, (BTreeSet<String>, BTreeSet<String>)>::new();
     for one in uses {
         let scheme = schemes.get(one.name.as_str())?;
-        let (scopes, needs_own) = by_provider.entry(&scheme.provider).or_default();
-        scopes.extend(one.scopes.iter().map(|scope| scope.as_str().to_owned()));
-        *needs_own |= scheme.needs_own_scope;
+        let (listed, marks) = by_provider.entry(&scheme.provider).or_default();
+        listed.extend(one.scopes.iter().map(|scope| scope.as_str().to_owned()));
+        marks.extend(scheme.needs_own_scope.then(|| scheme.own_name.clone()));
     }
     if by_provider.len() < uses.len() {
         note("combined schemes have the same provider, so one credential meets them all");
     }
     let mut parts: Vec<_> = by_provider.into_iter().collect();
-    parts.sort_by_key(|(_, (scopes, needs_own))| (scopes.is_empty(), !needs_own));
-    let ((first, (_, needs_own)), others) = parts.split_first()?;
-    let mut scopes: BTreeSet<_> = parts.iter().flat_map(|(_, (it, _))| it).cloned().collect();
-    scopes.extend(needs_own.then(|| (*first).to_owned()));
-    for (name, (own, needs_own)) in others {
-        if !own.is_empty() {
+    parts.sort_by_key(|(_, (listed, marks))| (listed.is_empty(), marks.is_empty()));
+    let ((first, (_, marks)), others) = parts.split_first()?;
+    let scopes = parts.iter().flat_map(|(_, (listed, _))| listed).chain(marks).cloned().collect();
+    for (name, (listed, marks)) in others {
+        if !listed.is_empty() {
             note(&format!("the credential for `{first}` must also have the scopes of `{name}`"));
-        } else if *needs_own {
+        } else if !marks.is_empty() {
             note(&format!("`{name}` accepts any key, because the scopes come from `{first}`"));
         }
     }

@@ -3,19 +3,20 @@
 //! The result is parsed again and compared with what was meant, so an edit that goes wrong in
 //! unusual YAML is refused instead of losing a limit.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use tollgate_config::{Issue, Issues, Report};
+use tollgate_core::route::PathPattern;
 
-use crate::access::Security;
+use crate::access::{Access, Security};
 use crate::editor::{Editor, comment};
 use crate::names::with_hash;
 use crate::node::Node;
 use crate::options::Settings;
+use crate::pairing::{last_import, pair};
 use crate::parse::yaml;
 use crate::route::{Route, Routes, check_size};
 use crate::route_file::{OldRoute, RECORD, RouteFile, SETTINGS};
-use crate::target::Target;
 use crate::update::Update;
 use crate::{Imported, ListedRoute};
 
@@ -41,7 +42,7 @@ pub(crate) fn merge(
 ) -> Result<Imported, Report> {
     let editor = Editor::new(&file.lines);
     let mut merger = Merger { file, settings, editor, expected: Vec::new(), imported };
-    let line = format!("{SETTINGS}{}", settings.to_node());
+    let line = format!("{SETTINGS}{}", settings.to_node().with(&routes.scheme_record.entries()));
     match &file.settings {
         Some(old) => merger.editor.replace_line(old.line as usize - 1, Some(line)),
         None => merger.editor.insert(0, &format!("{HEADER}\n{line}")),
@@ -49,7 +50,7 @@ pub(crate) fn merge(
     let (mut issues, mut is_new) = (Issues::default(), vec![true; routes.all.len()]);
     for (old, found) in file.routes.iter().zip(pair(&file.routes, &routes.all)) {
         let Some(index) = found else {
-            merger.keep_or_remove(old);
+            merger.keep_or_remove(old, &routes.all);
             continue;
         };
         is_new[index] = false;
@@ -79,38 +80,6 @@ pub(crate) fn merge(
     Ok(merger.finish(upstreams)?)
 }
 
-/// The index of each old route's operation: by its requests, or else by the operation's ID.
-fn pair(old: &[OldRoute], new: &[Route]) -> Vec<Option<usize>> {
-    let by_shape: BTreeMap<_, _> = new.iter().map(|it| it.target.shape()).zip(0..).collect();
-    let find = |old: &OldRoute| by_shape.get(&last_import(old)?.target.shape()).copied();
-    let mut found: Vec<_> = old.iter().map(find).collect();
-    let taken: BTreeSet<_> = found.iter().flatten().copied().collect();
-    let mut by_id = BTreeMap::new();
-    for (index, route) in new.iter().enumerate().filter(|(index, _)| !taken.contains(index)) {
-        let Some(id) = &route.operation_id else { continue };
-        by_id.entry(id).and_modify(|repeated| *repeated = None).or_insert(Some(index));
-    }
-    // Copies of a route move together, but two operations with one ID must not become one.
-    let mut moved = BTreeMap::new();
-    for (old, found) in old.iter().zip(&mut found).filter(|(_, found)| found.is_none()) {
-        let Some((_, last)) = &old.record else { continue };
-        let index = last.operation_id.as_ref().and_then(|id| *by_id.get(id)?);
-        *found = index.filter(|index| *moved.entry(*index).or_insert(&last.target) == &last.target);
-    }
-    found
-}
-
-/// A route's record. A hand-written route for exactly one operation counts as imported.
-fn last_import(old: &OldRoute) -> Option<Route> {
-    if let Some((_, record)) = &old.record {
-        return Some(record.clone());
-    }
-    let matches = old.node.get("match")?;
-    let is_plain = |(key, _): &(Node, Node)| ["path", "methods", "query"].contains(&key.as_str());
-    let target = Target::from_match(matches).filter(|_| matches.entries().iter().all(is_plain))?;
-    Some(Route { target, ..Route::default() })
-}
-
 impl Merger<'_> {
     fn update(&mut self, old: &OldRoute, new: &Route) -> Result<(), Issue> {
         let last = last_import(old).unwrap_or_default();
@@ -127,7 +96,7 @@ impl Merger<'_> {
     }
 
     /// Removes a route whose operation is gone, unless the user has changed it.
-    fn keep_or_remove(&mut self, old: &OldRoute) {
+    fn keep_or_remove(&mut self, old: &OldRoute, routes: &[Route]) {
         let Some((record_line, last)) = &old.record else {
             return self.expected.push(old.node.clone());
         };
@@ -148,8 +117,9 @@ impl Merger<'_> {
         }
         self.imported.notes.push(format!(
             "{target} is no longer in the document, but route `{id}` stays in force for its \
-             hand-written {}; move what you need to another route, and delete it",
-            edited.join(", ")
+             hand-written {}{}; move what you need to another route, and delete it",
+            edited.join(", "),
+            exposure(&old.node, routes).unwrap_or_default()
         ));
         self.expected.push(old.node.clone());
     }
@@ -254,6 +224,18 @@ impl Merger<'_> {
             let note = format!("route `{id}` keeps its own `auth` instead of `{wanted}`");
             self.imported.notes.push(note);
         }
+        if route.security != Security::Absent && !matches!(auth.as_deref(), Some("none" | "deny")) {
+            let (own, wanted) = (Access::read(&node, "auth"), &route.access);
+            let scopes = wanted.scopes.iter().filter(|scope| !own.scopes.contains(scope));
+            let is_kept = |policy: &str| own.allow.as_ref().is_some_and(|it| it.contains(policy));
+            let policy = wanted.allow.iter().filter(|policy| !is_kept(policy));
+            let missing = scopes.map(|it| format!("the scope `{it}`"));
+            let missing = Vec::from_iter(missing.chain(policy.map(|it| format!("`allow: {it}`"))));
+            if !missing.is_empty() {
+                let note = format!("route `{id}` is edited, and lacks {}", missing.join(", "));
+                self.imported.notes.push(note);
+            }
+        }
         let listed = ListedRoute { id, request: route.target.to_string(), auth };
         if route.security == Security::Absent {
             self.imported.unsecured.push(listed);
@@ -282,4 +264,33 @@ impl Merger<'_> {
         }
         Ok(Imported { routes, ..self.imported })
     }
+}
+
+/// For the note on a leftover route: that it is open, and whose requests it takes.
+fn exposure(leftover: &Node, routes: &[Route]) -> Option<String> {
+    /// Operations that the note names.
+    const NAMED_MAX: usize = 5;
+    leftover.str_at("auth").filter(|auth| *auth == "none" || auth.ends_with(".or.anonymous"))?;
+    let matches = leftover.get("match").cloned().unwrap_or_default();
+    let (methods, paths) = (matches.strings_at("methods"), matches.strings_at("path"));
+    let paths: Vec<_> = paths.iter().filter_map(|path| PathPattern::parse(path).ok()).collect();
+    let outranks = leftover.get("priority").or(matches.get("hosts")).is_some();
+    let has = |one: &PathPattern, other: &PathPattern| {
+        other.example().is_some_and(|path| one.matches(&path))
+    };
+    let is_covered = |route: &&Route| {
+        let takes = |own: &PathPattern, other: &PathPattern| {
+            (outranks || own.precedence() <= other.precedence())
+                && (has(own, other) || has(other, own))
+        };
+        route.security != Security::Absent
+            && (methods.is_empty() || methods.contains(&route.target.method))
+            && PathPattern::parse(&route.target.path)
+                .is_ok_and(|other| paths.iter().any(|own| takes(own, &other)))
+    };
+    let covered = routes.iter().filter(is_covered).take(NAMED_MAX).map(|it| it.target.to_string());
+    Some(match &*Vec::from_iter(covered).join(", ") {
+        "" => "; it is open to everyone".to_owned(),
+        all => format!("; it is open to everyone, and takes requests of the secured {all}"),
+    })
 }

@@ -34,6 +34,8 @@ pub(crate) struct Operation {
     /// Where messages point.
     pub(crate) node: Node,
     pub(crate) id: Option<String>,
+    /// The path as the document writes it, for messages.
+    pub(crate) shown_path: String,
     pub(crate) target: Target,
     pub(crate) origin: Option<Origin>,
     /// Alternatives, of which a request must meet one by meeting all its entries.
@@ -129,7 +131,8 @@ impl Reader<'_, '_> {
             let id = id.filter(|id| !id.is_empty()).map(str::to_owned);
             let security = node.get("security").map(read_security).transpose()?;
             let security = security.unwrap_or_else(|| self.security.clone());
-            self.operations.push(Operation { node, id, target, origin, security });
+            let shown_path = shown.clone();
+            self.operations.push(Operation { node, id, shown_path, target, origin, security });
         }
         Ok(())
     }

@@ -40,6 +40,8 @@ pub(crate) struct Settings<'a> {
     pub(crate) name: String,
     pub(crate) flags: &'a Options,
     pub(crate) all: Options,
+    /// The record of the last import; null if there is none.
+    pub(crate) saved: Node,
 }
 
 impl Options {
@@ -48,7 +50,12 @@ impl Options {
         saved: Option<&Node>,
         name: String,
     ) -> Result<Settings<'_>, Issue> {
-        let mut settings = Settings { name, flags: self, all: self.clone() };
+        let mut settings = Settings {
+            name,
+            flags: self,
+            all: self.clone(),
+            saved: saved.cloned().unwrap_or_default(),
+        };
         let Some(saved) = saved else { return Ok(settings) };
         let invalid = |message: String| {
             saved.error(format!("invalid recorded flag: {message}"), "correct or remove this line")

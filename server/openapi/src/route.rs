@@ -14,6 +14,7 @@ use crate::operation::Operation;
 use crate::options::{Settings, Upstream};
 use crate::origin::Origin;
 use crate::scheme::{self, Schemes, Suggestion};
+use crate::scheme_record::SchemeRecord;
 use crate::target::Target;
 
 /// The bound of a configuration file.
@@ -22,6 +23,7 @@ const FILE_BYTES_MAX: usize = 4 << 20;
 pub(crate) struct Routes {
     pub(crate) all: Vec<Route>,
     pub(crate) upstreams: BTreeMap<String, Node>,
+    pub(crate) scheme_record: SchemeRecord,
     /// The `providers` and `requirements` to add to the main file.
     pub(crate) main_sections: String,
     /// The same with a stand-in for each provider that the main file has already.
@@ -46,7 +48,8 @@ impl Routes {
         settings: &Settings<'_>,
         notes: &mut Vec<String>,
     ) -> Result<Self, Report> {
-        let schemes = scheme::read_all(document, operations, settings, notes)?;
+        let mut scheme_record = SchemeRecord::read(&settings.saved);
+        let schemes = scheme::read_all(document, operations, settings, &mut scheme_record, notes)?;
         let (mut requirements, mut upstreams) = (Requirements::new(), Upstreams::new(operations));
         let (mut all, mut by_shape) = (Vec::<Route>::new(), BTreeMap::new());
         let mut bytes = 0;
@@ -65,9 +68,12 @@ impl Routes {
             bytes += route.to_node().to_string().len();
             check_size(bytes, &operation.node)?;
             match by_shape.entry(route.target.shape()) {
-                Entry::Occupied(first) => check_twin(&all[*first.get()], &route, operation, notes)?,
+                Entry::Occupied(first) => {
+                    let (index, earlier): (usize, &Operation) = *first.get();
+                    check_twin(&all[index], earlier, &route, operation, notes)?;
+                }
                 Entry::Vacant(place) => {
-                    place.insert(all.len());
+                    place.insert((all.len(), operation));
                     all.push(route);
                 }
             }
@@ -81,6 +87,7 @@ impl Routes {
         Ok(Self {
             all,
             upstreams: upstreams.by_name,
+            scheme_record,
             main_sections: sections(&schemes, &requirements, &BTreeSet::new()),
             complete_sections: sections(&schemes, &requirements, &existing),
         })
@@ -112,7 +119,11 @@ impl Route {
             ("operation", self.operation_id.as_deref().map(Node::text)),
             ("match", Some(self.target.to_match())),
         ];
-        let auth_key = if self.security == Security::Absent { "unsecured" } else { "security" };
+        let auth_key = match self.security {
+            Security::Absent => "unsecured",
+            Security::Lost => "formerly",
+            Security::Required | Security::Optional => "security",
+        };
         let upstream = ("to", self.upstream.as_deref().map(Node::text));
         Node::map(start.into_iter().chain(self.access.entries(auth_key)).chain([upstream]))
     }
@@ -120,6 +131,7 @@ impl Route {
     pub(crate) fn from_record(record: &Node) -> Option<Self> {
         let (security, auth_key) = match record.get("unsecured") {
             Some(_) => (Security::Absent, "unsecured"),
+            None if record.get("formerly").is_some() => (Security::Lost, "formerly"),
             None => (Security::Required, "security"),
         };
         Some(Self {
@@ -180,17 +192,19 @@ pub(crate) fn check_size(bytes: usize, at: &Node) -> Result<(), Issue> {
 /// Two operations for the same requests share a route, if they agree on it.
 fn check_twin(
     first: &Route,
+    earlier: &Operation,
     route: &Route,
     operation: &Operation,
     notes: &mut Vec<String>,
 ) -> Result<(), Issue> {
-    let target = &route.target;
     if (&first.access, &first.upstream) != (&route.access, &route.upstream) {
         let message = format!(
-            "{target} has the same requests as the earlier {}, but another security or server",
-            first.target
+            "{} {} has the same requests as the earlier {}, but another security or server",
+            route.target.method, operation.shown_path, earlier.shown_path
         );
-        return Err(operation.node.error(message, "merge the two operations, or change a path"));
+        let help = "merge the two operations, or change a path by more than its slashes and the \
+                    names of its parameters";
+        return Err(operation.node.error(message, help));
     }
     note_once(notes, format!("several operations share the route of {}", first.target));
     Ok(())

@@ -10,6 +10,7 @@ use crate::node::Node;
 use crate::note_once;
 use crate::operation::Operation;
 use crate::options::Settings;
+use crate::scheme_record::{SchemeRecord, definition, is_jwt};
 
 /// As many as a configuration may have providers.
 const SCHEMES_MAX: usize = 64;
@@ -21,12 +22,15 @@ const RESERVED: [&str; 3] = ["none", "deny", "anonymous"];
 pub(crate) type Schemes = BTreeMap<String, Scheme>;
 
 pub(crate) struct Scheme {
+    /// The API's name and the scheme's, which no other document has.
+    pub(crate) own_name: String,
+    /// The same, unless the user has named a provider.
     pub(crate) provider: String,
     /// The provider's settings, unless the user has named an existing one.
     pub(crate) suggestion: Option<Suggestion>,
     /// Whether the credential is a static secret, for which Tollgate has API keys.
     is_key: bool,
-    /// Whether the credential needs a scope with the provider's name.
+    /// Whether the credential needs `own_name` as a scope.
     pub(crate) needs_own_scope: bool,
 }
 
@@ -39,6 +43,7 @@ pub(crate) fn read_all(
     document: &mut Document<'_>,
     operations: &[Operation],
     settings: &Settings<'_>,
+    record: &mut SchemeRecord,
     notes: &mut Vec<String>,
 ) -> Result<Schemes, Issue> {
     let uses = operations.iter().flat_map(|operation| operation.security.iter().flatten());
@@ -55,9 +60,12 @@ pub(crate) fn read_all(
     let mut schemes = Schemes::new();
     for (text, name) in &used {
         let chosen = settings.all.providers.get(*text);
-        let provider = chosen.cloned().unwrap_or_else(|| provider_name(text, &used, settings));
-        let suggestion = match declared.get(text) {
-            Some(node) => suggest(&document.resolve(node, "a security scheme")?, &provider)?,
+        let own_name = own_name(text, &used, &settings.name);
+        let provider = chosen.unwrap_or(&own_name).clone();
+        let node = declared.get(text).map(|it| document.resolve(it, "a security scheme"));
+        let node = node.transpose()?;
+        let suggestion = match &node {
+            Some(node) => suggest(node, &provider)?,
             None if chosen.is_some() => None,
             None => {
                 let message = format!("the security scheme `{}` is not declared", excerpt(text));
@@ -76,11 +84,14 @@ pub(crate) fn read_all(
             continue;
         }
         let is_key = suggestion.as_ref().is_some_and(|it| it.settings.get("api_key").is_some());
-        let suggestion = suggestion.filter(|_| chosen.is_none());
-        let scheme = Scheme { provider, suggestion, is_key, needs_own_scope: false };
+        let mut scheme = Scheme { own_name, provider, suggestion, is_key, needs_own_scope: false };
+        if let Some(node) = &node {
+            record_definition(text, &scheme, node, settings, record)?;
+        }
+        scheme.suggestion.take_if(|_| chosen.is_some());
         schemes.insert((*text).to_owned(), scheme);
     }
-    separate_keys(&mut schemes, operations, notes);
+    separate_keys(&mut schemes, operations, record, notes);
     Ok(schemes)
 }
 
@@ -118,18 +129,42 @@ fn check_flags(
     Ok(())
 }
 
-/// The scheme's name as a provider's, which no other scheme gets by accident.
-fn provider_name(scheme: &str, used: &BTreeMap<&str, &Node>, settings: &Settings<'_>) -> String {
-    let name = slug(scheme);
-    let is_taken = used.keys().any(|other| *other != scheme && slug(other) == name)
-        || settings.all.providers.values().any(|chosen| *chosen == name);
-    if name.is_empty() || RESERVED.contains(&&*name) {
-        with_hash("scheme", scheme)
-    } else if is_taken {
-        with_hash(&name, scheme)
-    } else {
-        fit(&name)
-    }
+/// The name of a scheme's provider and scope, which no other scheme gets by accident.
+fn own_name(scheme: &str, used: &BTreeMap<&str, &Node>, api: &str) -> String {
+    let own = slug(scheme);
+    let is_taken = used.keys().any(|other| *other != scheme && slug(other) == own);
+    let name = format!("{api}.{own}");
+    if own.is_empty() || is_taken { with_hash(&name, scheme) } else { fit(&name) }
+}
+
+/// Refuses a changed definition, because the old provider would stay in force.
+fn record_definition(
+    name: &str,
+    scheme: &Scheme,
+    node: &Node,
+    settings: &Settings<'_>,
+    record: &mut SchemeRecord,
+) -> Result<(), Issue> {
+    let Scheme { own_name, provider, suggestion, .. } = scheme;
+    let new = definition(node);
+    let last_provider = settings.saved.get("provider").and_then(|it| it.str_at(name));
+    let has_same_provider = last_provider.unwrap_or(own_name) == provider;
+    let old = record.definitions.insert(own_name.clone(), new.clone());
+    let Some(old) = old.filter(|old| *old != new && has_same_provider) else { return Ok(()) };
+    let message = format!(
+        "the security scheme `{}` has changed from `{}` to `{}`, but the provider `{provider}` \
+         would stay in force",
+        excerpt(name),
+        excerpt(&old),
+        excerpt(&new)
+    );
+    let wanted = suggestion.as_ref().map(|it| format!(" to `{}`", it.settings));
+    let help = format!(
+        "change the provider in tollgate.yaml{}, remove `{own_name}` from `schemes` in this line, \
+         and import again; or name another provider with `--provider`",
+        wanted.unwrap_or_default()
+    );
+    Err(settings.saved.error(message, help))
 }
 
 /// The provider for a scheme; `None` if Tollgate has no such kind.
@@ -161,12 +196,13 @@ fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
         ("audiences", Some(Node::texts(&[variable("AUDIENCE")]))),
     ]);
     let jwt = (one("jwt", jwt), "set both variables, or write the values of your tokens");
-    let is_jwt = scheme.str_at("bearerFormat").is_some_and(|it| it.eq_ignore_ascii_case("jwt"));
     let (settings, comment) = match field("type")? {
         "oauth2" | "openIdConnect" => jwt,
         "http" => match &*field("scheme")?.to_ascii_lowercase() {
-            "bearer" if is_jwt => jwt,
-            "bearer" => (authorization("Bearer"), "API keys; for an issuer's tokens, use `jwt`"),
+            "bearer" if is_jwt(scheme) => jwt,
+            "bearer" => {
+                (authorization("Bearer"), "API keys; for an issuer's tokens, pass `--provider`")
+            }
             "basic" => (authorization("Basic"), "the password is an API key; the user is ignored"),
             _ => return Ok(None),
         },
@@ -189,28 +225,37 @@ fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
     Ok(Some(Suggestion { settings, comment }))
 }
 
-/// Every `api_key` provider accepts every key. So where an operation takes one kind of key and not
-/// another, only a scope can keep the other out.
-fn separate_keys(schemes: &mut Schemes, operations: &[Operation], notes: &mut Vec<String>) {
+/// Every `api_key` provider accepts every key, so only a scope can keep other keys out.
+/// `--provider` waives it, unless an operation has ever taken this kind of key and not another.
+fn separate_keys(
+    schemes: &mut Schemes,
+    operations: &[Operation],
+    record: &mut SchemeRecord,
+    notes: &mut Vec<String>,
+) {
     let keys = |names: &mut dyn Iterator<Item = &str>| -> BTreeSet<String> {
         let found = names.filter_map(|name| schemes.get(name)).filter(|scheme| scheme.is_key);
-        found.map(|scheme| scheme.provider.clone()).collect()
+        found.map(|scheme| scheme.own_name.clone()).collect()
     };
     let all = keys(&mut schemes.keys().map(String::as_str));
-    let mut separate = BTreeSet::new();
     for operation in operations {
         let own = keys(&mut operation.security.iter().flatten().map(|it| it.name.as_str()));
         if own != all {
-            separate.extend(own);
+            record.separate.extend(own);
         }
     }
-    for scheme in schemes.values_mut().filter(|scheme| separate.contains(&scheme.provider)) {
-        scheme.needs_own_scope = true;
-        let name = &scheme.provider;
-        let note = format!(
-            "the document has several kinds of keys, so those for `{name}` need a scope: \
-             `tollgate keys create --client NAME --scope {name}`"
-        );
+    for (name, scheme) in schemes.iter_mut().filter(|(_, scheme)| scheme.is_key) {
+        let (name, Scheme { own_name, provider, .. }) = (excerpt(name), &*scheme);
+        let needs_own_scope = scheme.suggestion.is_some() || record.separate.contains(own_name);
+        let note = if needs_own_scope {
+            format!(
+                "keys for `{name}` need a scope: `tollgate keys create --client NAME --scope \
+                 {own_name}`"
+            )
+        } else {
+            format!("every credential that `{provider}` accepts counts as a key for `{name}`")
+        };
         note_once(notes, note);
+        scheme.needs_own_scope = needs_own_scope;
     }
 }

@@ -42,8 +42,9 @@ impl Target {
             pattern.push('/');
             push_segment(&mut pattern, segment, &mut names)?;
         }
-        // AWS writes `{proxy+}` for one or more segments.
-        if segments.last().is_some_and(|last| last.starts_with('{') && last.ends_with("+}")) {
+        // AWS writes `{proxy+}` for one or more segments, and others `{*rest}` or `{rest*}`.
+        let name = segments.last().and_then(|last| last.strip_prefix('{')?.strip_suffix('}'));
+        if name.is_some_and(|name| name.starts_with('*') || name.ends_with(['+', '*'])) {
             pattern.push_str("/*");
         }
         let pattern = PathPattern::parse(if pattern.is_empty() { "/" } else { &pattern });

@@ -68,6 +68,8 @@ fn templates_become_path_patterns() {
         ),
         ("/a/{b}{c}", "/a/:b", "-"),
         ("/files/{proxy+}", "/files/:proxy/*", "-"),
+        ("/t/{*rest}", "/t/:rest/*", "-"),
+        ("/t/{rest*}", "/t/:rest/*", "-"),
         ("/a/*/:b/[c]/é 5%", "/a/%2A/%3Ab/%5Bc%5D/%C3%A9%205%25", "-"),
         ("/${env:HOME}", "/%24{env_HOME}", "-"),
         ("/a?beta=true&acl&id={id}#x", "/a", r#"{acl: "*", beta: "true", id: "*"}"#),
@@ -134,25 +136,35 @@ servers:
 #[test]
 fn security_becomes_auth_scopes_and_policy() {
     for (security, auth, scopes, allow) in [
-        ("[{oauth: [b, a]}]", "oauth", "[a, b]", "-"),
-        ("[{key: [], oauth: [a]}]", "oauth.and.key", "[a]", "-"),
-        ("[{basic: []}, {User: []}]", "basic.or.user", "-", "-"),
-        ("[{mtls: []}]", "mtls", "-", "-"),
+        ("[{oauth: [b, a]}]", "api.oauth", "[a, b]", "-"),
+        ("[{key: [], oauth: [a]}]", "api.oauth.and.api.key", "[a]", "-"),
+        (
+            "[{basic: []}, {User: []}]",
+            "api.basic.or.api.user",
+            "-",
+            "P 'api.basic' && 'api.basic' in S || P 'api.user' && 'api.user' in S",
+        ),
+        ("[{mtls: []}]", "api.mtls", "-", "-"),
         ("[{digest: []}]", "deny", "-", "-"),
-        ("[{digest: [], key: []}, {oauth: []}]", "oauth", "-", "-"),
-        ("[{oauth: [a]}, {oauth: []}]", "oauth", "-", "-"),
-        ("[{}, {key: []}]", "key.or.anonymous", "-", "-"),
-        ("[{}, {oauth: [a]}]", "oauth.or.anonymous", "-", "identity.anonymous || 'a' in S"),
-        ("[{oauth: [a, b]}, {oauth: [a, c]}]", "oauth", "[a]", "'b' in S || 'c' in S"),
-        ("[{key: []}, {oauth: [a]}]", "key.or.oauth", "-", "P 'key' || P 'oauth' && 'a' in S"),
+        ("[{digest: [], key: []}, {oauth: []}]", "api.oauth", "-", "-"),
+        ("[{oauth: [a]}, {oauth: []}]", "api.oauth", "-", "-"),
+        ("[{}, {key: []}]", "api.key.or.anonymous", "-", "identity.anonymous || 'api.key' in S"),
+        ("[{}, {oauth: [a]}]", "api.oauth.or.anonymous", "-", "identity.anonymous || 'a' in S"),
+        ("[{oauth: [a, b]}, {oauth: [a, c]}]", "api.oauth", "[a]", "'b' in S || 'c' in S"),
+        (
+            "[{key: []}, {oauth: [a]}]",
+            "api.key.or.api.oauth",
+            "-",
+            "P 'api.key' && 'api.key' in S || P 'api.oauth' && 'a' in S",
+        ),
         (
             r#"[{oauth: ["'||true||'\\"]}, {oauth: [b]}]"#,
-            "oauth",
+            "api.oauth",
             "-",
             r"'\'||true||\'\\' in S || 'b' in S",
         ),
         // A token with `a` alone must not pass without the key.
-        ("[{oauth: [a], key: []}, {oauth: [b]}]", "oauth.or.oauth.and.key", "[b]", "-"),
+        ("[{oauth: [a], key: []}, {oauth: [b]}]", "api.oauth.or.api.oauth.and.api.key", "[b]", "-"),
     ] {
         let found = imported(&format!("/a: {{get: {{security: {security}}}}}"));
         let allow = allow.replace('S', "identity.scopes").replace('P', "identity.provider ==");
@@ -166,12 +178,12 @@ fn security_becomes_auth_scopes_and_policy() {
 fn unsecured_operations_are_listed_and_denied() {
     let paths = "/a: {get: {}, put: {security: []}, post: {security: [{}]}}\nsecurity: [{key: []}]";
     let found = imported(paths);
-    assert_eq!(column(&found, "auth"), ["key", "deny", "deny"]);
+    assert_eq!(column(&found, "auth"), ["api.key", "deny", "deny"]);
     assert_eq!(Vec::from_iter(found.unsecured.iter().map(|it| &it.request)), ["PUT /a", "POST /a"]);
-    for auth in ["none", "corp", "key"] {
+    for auth in ["none", "corp", "api.key"] {
         let options = Options { unsecured: Some(auth.to_owned()), ..Options::default() };
         let found = try_import(document(paths).as_bytes(), "", &options).unwrap();
-        assert_eq!(column(&found, "auth"), ["key", auth, auth]);
+        assert_eq!(column(&found, "auth"), ["api.key", auth, auth]);
         assert_eq!(found.unsecured.len(), 2);
     }
 }
@@ -180,24 +192,39 @@ fn unsecured_operations_are_listed_and_denied() {
 fn kinds_of_keys_stay_apart() {
     let paths = "/a: {get: {security: [{User: []}]}, put: {security: [{Admin: []}]}}";
     let found = imported(paths);
-    assert_eq!(column(&found, "auth"), ["user", "admin"]);
-    assert_eq!(column(&found, "scopes"), ["[user]", "[admin]"]);
+    assert_eq!(column(&found, "auth"), ["api.user", "api.admin"]);
+    assert_eq!(column(&found, "scopes"), ["[api.user]", "[api.admin]"]);
 
     let with = |schemes: &[&str]| {
         let providers = schemes.iter().map(|it| ((*it).to_owned(), "keys".to_owned())).collect();
         try_import(document(paths).as_bytes(), "", &Options { providers, ..Options::default() })
     };
     let shared = with(&["User", "Admin"]).unwrap();
-    assert_eq!(column(&shared, "scopes"), ["-", "-"]);
+    assert_eq!(column(&shared, "scopes"), ["[api.user]", "[api.admin]"]);
     assert_eq!(shared.main_sections, "");
     assert!(with(&["Admn"]).unwrap_err().to_string().contains("`Admin`"));
+}
+
+#[test]
+fn documents_share_no_credential_by_default() {
+    let text = document("/a: {get: {security: [{User: []}]}}");
+    let keys = |name: &str, options: &Options| {
+        let (document, into) =
+            (File { name: "a", bytes: text.as_bytes() }, File { name, bytes: b"" });
+        let found = import(document, Some(into), options, &|_| Ok(Vec::new())).unwrap();
+        ["auth", "scopes"].map(|key| column(&found, key).concat())
+    };
+    assert_eq!(keys("one.yaml", &Options::default()), ["one.user", "[one.user]"]);
+    assert_eq!(keys("two.yaml", &Options::default()), ["two.user", "[two.user]"]);
+    let providers = [("User".to_owned(), "keys".to_owned())].into();
+    assert_eq!(keys("two.yaml", &Options { providers, ..Options::default() }), ["keys", "-"]);
 }
 
 #[test]
 fn scheme_named_none_opens_nothing() {
     let text = document("/a: {get: {security: [{key: []}]}}").replace("key:", "None:");
     let found = try_import(text.as_bytes(), "", &Options::default()).unwrap();
-    assert!(column(&found, "auth")[0].starts_with("scheme-"));
+    assert_eq!(column(&found, "auth"), ["api.none"]);
 }
 
 #[test]
@@ -207,7 +234,7 @@ fn references_and_merge_keys_are_followed() {
   /b/{id}: {get: {<<: *put, operationId: b}}
   /c: {$ref: '#/paths/~1b~1%7Bid%7D'}",
     );
-    assert_eq!(column(&found, "auth"), ["key", "oauth", "oauth", "oauth"]);
+    assert_eq!(column(&found, "auth"), ["api.key", "api.oauth", "api.oauth", "api.oauth"]);
 }
 
 #[test]
@@ -230,6 +257,7 @@ fn mistakes_are_reported_with_their_line() {
         ("/a: {get: {servers: [{url: '/{v}'}]}}", "default"),
         ("/a/../b: {get: {}}", "`..`"),
         ("{'/{a}': {get: {}}, '/{b}': {get: {security: [{key: []}]}}}", "same requests"),
+        ("{/a: {get: {}}, /a/: {get: {security: [{key: []}]}}}", "`/a/` has the same requests"),
     ] {
         let issue = error(document(paths).as_bytes());
         assert!(issue.line == 3 && issue.message.contains(word), "{paths}: {issue}");
@@ -274,7 +302,7 @@ fn text_from_the_document_stays_text() {
     let found = imported(&format!(
         "/a: {{get: {{operationId: {id}, security: [{{oauth: ['a, b]', no]}}]}}}}"
     ));
-    assert_eq!(column(&found, "auth"), ["oauth"]);
+    assert_eq!(column(&found, "auth"), ["api.oauth"]);
     assert_eq!(column(&found, "scopes"), [r#"["a, b]", "no"]"#]);
     assert!(found.routes.chars().all(|it| it == '\n' || it.is_ascii() && !it.is_control()));
 }

@@ -38,20 +38,29 @@ impl Update {
         }
         let current = Access::read(node, "auth");
         let access = match new.security {
-            // Only the flag opens a route, and never one whose access is hand-written.
+            // Only the flag opens a route, and never one that had security or is hand-written.
+            Security::Absent if last.security != Security::Absent => {
+                (record.security, record.access) = (Security::Lost, last.access.clone());
+                current.clone()
+            }
             Security::Absent if settings.flags.unsecured.is_none() => {
-                if last.security == Security::Absent {
-                    record.access = last.access.clone();
-                }
+                record.access = last.access.clone();
                 current.clone()
             }
             Security::Absent if current.auth != last.access.auth => current.clone(),
-            _ if last.access == new.access && last.security != Security::Absent => current.clone(),
+            _ if last.access == new.access && last.security == Security::Required => {
+                current.clone()
+            }
             _ => merged_access(node, &last.access, &current, &new.access)?,
         };
         let entries = access.entries("auth").into_iter().zip(current.entries("auth"));
         changes.extend(entries.filter(|(new, old)| new != old).map(|(new, _)| new));
         let id = node.str_at("id").unwrap_or_default();
+        if let (Some(old), Some(new)) = (&last.operation_id, &new.operation_id)
+            && old != new
+        {
+            notes.push(format!("route `{id}` now serves the operation `{new}` instead of `{old}`"));
+        }
         if last.upstream != new.upstream {
             let is_own = node.get("upstream") != last.upstream.as_deref().map(Node::text).as_ref()
                 || ACTIONS.iter().any(|key| node.get(key).is_some());

@@ -85,8 +85,8 @@ async fn real_operations_reach_their_own_routes() -> anyhow::Result<()> {
         let app = format!("upstreams: {{app: {{endpoints: ['{}']}}}}\n", upstream.address());
         let node = Tollgate::builder()
             .edge("")
-            .env("PETSTORE_AUTH_ISSUER", &format!("https://{}", upstream.address()))
-            .env("PETSTORE_AUTH_AUDIENCE", "pets")
+            .env("API_PETSTORE_AUTH_ISSUER", &format!("https://{}", upstream.address()))
+            .env("API_PETSTORE_AUTH_AUDIENCE", "pets")
             .sections(&[&*main, &app, &fs::read_to_string(&routes)?, CATCH_ALLS].concat())
             .start()
             .await?;
@@ -116,14 +116,16 @@ async fn routes_admit_the_documented_callers() -> anyhow::Result<()> {
     let sections = main + &fs::read_to_string(&routes)?;
     let node = Tollgate::builder().edge("").sections(&sections).start().await?;
     let mut keys = BTreeMap::from([("", String::new())]);
-    for scopes in ["customer", "staff", "partner", "partner reports"] {
+    for scopes in ["other", "customer", "staff", "partner", "partner reports"] {
         let mut command = node.command_line()?;
         command.args(["keys", "create", "--client", "acme", "-o", "name"]);
-        command.args(scopes.split(' ').flat_map(|scope| ["--scope", scope]));
+        let named = format!("shop.{scopes}");
+        command.args(named.split(' ').flat_map(|scope| ["--scope", scope]));
         keys.insert(scopes, String::from_utf8(command.output()?.stdout)?.trim().to_owned());
     }
     for (path, scopes, status) in [
         ("/v1/orders/7.json", "", 401),
+        ("/v1/orders/7.json", "other", 403),
         ("/v1/orders/7.json", "customer", 200),
         ("/v1/orders/7.json/more", "customer", 404),
         ("/v1/orders/7:refund", "customer", 403),
@@ -170,5 +172,18 @@ fn second_import_keeps_the_limits() -> anyhow::Result<()> {
     assert!(import(&document, &routes, &[]).is_err());
     assert_eq!(read_tree(&routes)?, file);
     assert_eq!(fs::read_dir(dir.path().join("routes"))?.count(), 1);
+    Ok(())
+}
+
+#[test]
+fn file_outside_include_gets_a_warning() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let document = dir.path().join("openapi.yaml");
+    fs::write(&document, SHOP)?;
+    fs::write(dir.path().join("tollgate.yaml"), "include: [routes/*.yaml]")?;
+    for (name, is_outside) in [("routes/shop.yaml", false), ("routes/shop.yml", true)] {
+        let (_, messages) = import(&document, &dir.path().join(name), &[])?;
+        assert_eq!(messages.contains("`include`"), is_outside, "{messages}");
+    }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tollgate_config::{Issue, Report};
+use tollgate_config::{Issue, Report, included_paths};
 use tollgate_core::text::counted;
 use tollgate_openapi::{
     self as openapi, BYTES_MAX, Imported, ListedRoute, Options, Upstream, is_name, parse_base_path,
@@ -133,10 +133,23 @@ impl OpenApiArgs {
             print_err("note: `--unsecured` has no effect, because every operation has security");
         }
         list(&imported.open, "security in the document, but also anonymous callers");
+        if let Some(file) = &self.into
+            && let Some(main) = main_file_without(file)
+        {
+            print_err(&sanitize(&format!(
+                "warning: {} does not include {}, so these routes have no effect there; add the \
+                 file to `include`",
+                main.display(),
+                file.display()
+            )));
+        }
         if imported.main_sections.is_empty() {
             return Ok(Exit::Success);
         }
-        print_err("note: tollgate.yaml needs these entries, if it does not have them yet:");
+        print_err(
+            "note: tollgate.yaml needs these entries; merge them into its `providers` and \
+             `requirements`, if it has those sections:",
+        );
         match self.into {
             Some(_) => print_out(&imported.main_sections)?,
             // Wrapped lines could not be pasted. A write error cannot be reported.
@@ -144,6 +157,16 @@ impl OpenApiArgs {
         }
         Ok(Exit::Success)
     }
+}
+
+/// The nearest `tollgate.yaml` beside or above `file`, if no such file includes it.
+fn main_file_without(file: &Path) -> Option<PathBuf> {
+    let resolved = fs::canonicalize(file).ok()?;
+    let is_file = |path: &PathBuf| fs::canonicalize(path).is_ok_and(|path| path == resolved);
+    let dirs = file.ancestors().skip(1).chain(resolved.ancestors().skip(1));
+    let mut mains = dirs.map(|dir| dir.join("tollgate.yaml")).filter(|main| main.is_file());
+    let is_included = mains.clone().any(|main| included_paths(&main).iter().any(is_file));
+    mains.next().filter(|_| !is_included)
 }
 
 fn list(routes: &[ListedRoute], reason: &str) {
