@@ -83,7 +83,11 @@ mod tests {
     }
 
     const SECRETS: &str = r#"
-cluster: {members: {a: {address: "127.0.0.1:7000"}}, secret: "${file:absent}", data_dir: /absent}
+cluster:
+  members: {a: {address: "127.0.0.1:1"}, b: {address: "127.0.0.1:2"}, c: {address: "127.0.0.1:3"}}
+  secret: "${file:absent}"
+  data_dir: /absent
+  durability: disk
 limits: {plan: {by: [client], limit: 9, window: month, metered: true}}
 authorization: {api_keys: {peppers: ["${env:ABSENT}"]}}
 listeners: {edge: {address: ":8443", tls: {cert: absent, key: absent}}}
