@@ -100,3 +100,18 @@ async fn replay_gives_the_logged_verdicts() -> anyhow::Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn log_has_the_wait_for_a_slot() -> anyhow::Result<()> {
+    let sections = "limits: {one: {concurrent: 1, wait: 1s}}
+routes: [{id: api, auth: none, limits: [one], direct_response: {status: 200}}]
+";
+    let mut node =
+        Tollgate::builder().edge("access_log: access.log").sections(sections).start().await?;
+    http::get(node.edge_addr()?, "/", &[]).await?;
+    node.stop().await?;
+    let line: Value = fs::read_to_string(node.dir().join("access.log"))?.parse()?;
+    let waited = line["slot_wait_ms"].as_f64().context("no `slot_wait_ms`")?;
+    assert!(Some(waited) <= line["total_ms"].as_f64(), "{line}");
+    Ok(())
+}

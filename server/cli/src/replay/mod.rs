@@ -37,7 +37,7 @@ Examples:
 const HELP_COMMAND: &str = "tollgate replay --help";
 
 /// The callers of each limit that a page shows at least.
-const PAGE_CALLERS: usize = 50;
+const PAGE_CALLERS: usize = 20;
 
 /// Arguments of `tollgate replay`.
 #[derive(Debug, Args)]

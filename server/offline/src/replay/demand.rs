@@ -112,7 +112,9 @@ impl Demand {
         {
             self.running.pop();
             self.held = self.held.saturating_sub(estimate);
-            self.count(quota, Hit { time, needed: 0, cost, duration: Duration::ZERO });
+            // A cost above the quota is charged all the same, but it starts a penalty.
+            let needed = if quota.penalty.is_some() { cost } else { 0 };
+            self.count(quota, Hit { time, needed, cost, duration: Duration::ZERO });
         }
     }
 

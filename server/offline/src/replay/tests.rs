@@ -192,3 +192,24 @@ fn comparison_names_the_limits_left_out_of_the_old_file() {
     let report = replay(&by_address(5), Some(&old), combined("192.0.2.1", 0, 200));
     assert!(report.warnings.concat().contains("`ip` of `--against` was left out"));
 }
+
+#[test]
+fn needed_number_starts_no_penalty() {
+    let file = |limit: u64| {
+        format!(
+            "limits: {{v: {{by: [ip], limit: {limit}, window: 1s, penalty: {{min: 1m}}}}}}
+routes: [{{id: api, auth: none, limits: [{{name: v, cost: 'response.status == 200 ? 3 : 0'}}]}}]"
+        )
+    };
+    let log = [0, 100, 5_000].map(|millis| own(millis, &json!({}))).concat();
+    let needed = replay(&file(1), None, log.clone()).limits[0].needed.deny_none.unwrap();
+    assert_eq!((needed, replay(&file(needed), None, log).denied), (6, 0));
+}
+
+#[test]
+fn wait_for_a_slot_holds_none() {
+    let file =
+        "limits: {c: {concurrent: 1, wait: 1s}}\nroutes: [{id: api, auth: none, limits: [c]}]";
+    let line = |at: u64| own(at, &json!({"total_ms": 300 * (at + 1), "slot_wait_ms": 300 * at}));
+    assert_eq!(replay(file, None, (0..4).map(line).collect()).denied, 0);
+}
