@@ -35,7 +35,7 @@ pub enum CredentialError {
     /// An invalid JWT: the client must get another one (401).
     #[error("{0}")]
     Token(jwt::JwtError),
-    /// Valid, but suspended, or not for this client address (403).
+    /// Valid, but suspended, without a required scope, or not for this client address (403).
     #[error("{0}")]
     Suspended(ErrorCode),
     /// A service has refused it with this response for the client.

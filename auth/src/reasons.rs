@@ -142,6 +142,8 @@ declare_errors! {
         EDGE_ROUTE = 403 "edge_route",
         /// The route has `auth: deny`.
         ROUTE = 403 "route",
+        /// A credential lacks one of the `scopes` of a requirement in the route's `auth`.
+        REQUIREMENT_SCOPE = 403 "requirement_scope",
         /// The credential lacks one of the route's `scopes`.
         SCOPE = 403 "scope",
         /// The service of an `http` provider has answered 403, or OPA's rule is false or undefined.

@@ -28,6 +28,8 @@ pub enum Requirement {
     All(Vec<Requirement>),
     /// Like `All`, but each of these fields comes from the requirement at its index.
     AllFrom(Vec<Requirement>, Box<[(IdentityField, usize)]>),
+    /// The inner requirement, whose identity must have all these scopes.
+    Scoped(Box<Requirement>, Arc<[Box<str>]>),
     /// The inner requirement, or this identity if no credential is presented.
     Optional(Box<Requirement>, Arc<Identity>),
 }
@@ -66,7 +68,7 @@ impl Requirement {
             Self::Any(each) | Self::All(each) | Self::AllFrom(each, _) => {
                 each.iter().for_each(|one| one.add_providers(all));
             }
-            Self::Optional(one, _) => one.add_providers(all),
+            Self::Scoped(one, _) | Self::Optional(one, _) => one.add_providers(all),
         }
     }
 
@@ -77,6 +79,7 @@ impl Requirement {
             Self::Any(each) => any(each, outcome_of),
             Self::All(each) => all(each.iter().map(|one| one.evaluate(outcome_of)), &[]),
             Self::AllFrom(each, from) => all(each.iter().map(|it| it.evaluate(outcome_of)), from),
+            Self::Scoped(one, scopes) => require_scopes(one.evaluate(outcome_of), scopes),
             Self::Optional(one, anonymous) => match one.evaluate(outcome_of) {
                 missing @ AuthnOutcome { result: AuthnResult::Missing, .. } => {
                     AuthnOutcome { result: AuthnResult::Verified(Arc::clone(anonymous)), ..missing }
@@ -84,6 +87,16 @@ impl Requirement {
                 other => other,
             },
         }
+    }
+}
+
+fn require_scopes(outcome: AuthnOutcome, scopes: &[Box<str>]) -> AuthnOutcome {
+    match &outcome.result {
+        AuthnResult::Verified(it) if !scopes.iter().all(|scope| it.scopes.contains(scope)) => {
+            let error = CredentialError::Suspended(reasons::REQUIREMENT_SCOPE);
+            AuthnOutcome { result: AuthnResult::Invalid(error), ..outcome }
+        }
+        _ => outcome,
     }
 }
 
@@ -198,6 +211,10 @@ mod tests {
         Requirement::Optional(Box::new(requirement), Arc::new(Identity::anonymous(None)))
     }
 
+    fn scoped(requirement: Requirement) -> Requirement {
+        Requirement::Scoped(Box::new(requirement), ["a".into(), "b".into()].into())
+    }
+
     #[test]
     fn any_uses_the_presented_credential() {
         let either = Requirement::Any(providers(2));
@@ -269,6 +286,23 @@ mod tests {
     }
 
     #[test]
+    fn each_credential_needs_its_own_scopes() {
+        let with = |scopes: &[&str]| {
+            let scopes = scopes.iter().map(|it| (*it).into()).collect();
+            AuthnResult::Verified(Arc::new(Identity { scopes, ..Identity::default() }))
+        };
+        let second = scoped(Requirement::Provider(1));
+        let both = optional(Requirement::All(vec![Requirement::Provider(0), second]));
+        let refused = AuthnResult::Invalid(CredentialError::Suspended(reasons::REQUIREMENT_SCOPE));
+        assert_eq!(resolve(&both, &[with(&["a", "b"]), with(&["a"])]), refused);
+        assert_eq!(resolve(&both, &[AuthnResult::Missing, with(&[])]), refused);
+        assert!(matches!(
+            resolve(&both, &[with(&[]), with(&["b", "a"])]),
+            AuthnResult::Verified(_)
+        ));
+    }
+
+    #[test]
     fn request_credential_overrides_client_certificate() {
         let either = Requirement::Any(providers(2));
         let evaluate = |token: AuthnResult| {
@@ -303,6 +337,7 @@ mod tests {
                 each().prop_map(Requirement::Any),
                 each().prop_map(Requirement::All),
                 inner.clone().prop_map(optional),
+                inner.clone().prop_map(scoped),
             ]
         })
     }

@@ -54,8 +54,14 @@ impl Authorizer {
             Requirement::Provider(at) => {
                 return self.providers.get(*at).map(|it| it.name.to_string()).unwrap_or_default();
             }
+            Requirement::Any(all) | Requirement::All(all) if let [one] = &**all => {
+                return self.describe(one, is_nested);
+            }
             Requirement::Any(all) => join(all, " or "),
             Requirement::All(all) | Requirement::AllFrom(all, _) => join(all, " and "),
+            Requirement::Scoped(inner, scopes) => {
+                format!("{} with `{}`", self.describe(inner, true), scopes.join(" "))
+            }
             Requirement::Optional(inner, _) => {
                 format!("{} or anonymous", self.describe(inner, true))
             }

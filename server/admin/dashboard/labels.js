@@ -133,6 +133,7 @@ export const REASONS = {
   policy: "denied by the route's policy",
   removed: "node was removed from the cluster",
   repeated_member: "duplicate field in the JWT",
+  requirement_scope: "required scope missing from one credential",
   reservations_full: "too many open reservations",
   reserved_header: "client sent a reserved header",
   revoked: "token revoked",

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::names::fit;
+use crate::names::{fit, with_hash};
 use crate::node::{Node, Value};
 use crate::note_once;
 use crate::operation::{Operation, SchemeUse};
@@ -34,6 +34,7 @@ pub(crate) enum Security {
 }
 
 /// Providers that must all accept a request. The first supplies the identity, and so its scopes.
+/// Each other one that needs scopes is replaced by a requirement.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Alternative {
     providers: Vec<String>,
@@ -65,10 +66,14 @@ impl Access {
         notes: &mut Vec<String>,
     ) -> Self {
         let mut note = |text: &str| note_once(notes, format!("{}: {text}", operation.target));
-        let each = operation.security.iter().filter_map(|it| alternative(it, schemes, &mut note));
+        let each = operation.security.iter();
+        let each = each.filter_map(|it| alternative(it, schemes, requirements, &mut note));
         let exact: BTreeSet<_> = each.collect();
         if exact.is_empty() {
             return Self::named("deny");
+        }
+        if repeats_combination(operation) {
+            note("alternatives combine the same schemes, so a caller may need the scopes of both");
         }
         let all: BTreeSet<_> = exact.iter().map(|one| tighten(one, &exact, &mut note)).collect();
         let is_optional = Security::of(operation) == Security::Optional;
@@ -114,6 +119,7 @@ impl Access {
 fn alternative(
     uses: &[SchemeUse],
     schemes: &Schemes,
+    known: &mut Requirements,
     note: &mut impl FnMut(&str),
 ) -> Option<Alternative> {
     // The scopes that the document lists, and those that mark a kind of key.
@@ -129,16 +135,30 @@ fn alternative(
     }
     let mut parts: Vec<_> = by_provider.into_iter().collect();
     parts.sort_by_key(|(_, (listed, marks))| (listed.is_empty(), marks.is_empty()));
-    let ((first, (_, marks)), others) = parts.split_first()?;
-    let scopes = parts.iter().flat_map(|(_, (listed, _))| listed).chain(marks).cloned().collect();
-    for (name, (listed, marks)) in others {
-        if !listed.is_empty() {
-            note(&format!("the credential for `{first}` must also have the scopes of `{name}`"));
-        } else if !marks.is_empty() {
-            note(&format!("`{name}` accepts any key, because the scopes come from `{first}`"));
-        }
-    }
-    Some(Alternative { providers: parts.iter().map(|(it, _)| (*it).to_owned()).collect(), scopes })
+    let mut parts = parts.into_iter().map(|(name, (listed, marks))| (name, &listed | &marks));
+    let (first, scopes) = parts.next()?;
+    let others = parts.map(|(name, scopes)| with_scopes(name, scopes, known));
+    Some(Alternative { providers: [first.to_owned()].into_iter().chain(others).collect(), scopes })
+}
+
+/// The name of a requirement for a credential of `provider` that has `scopes`.
+fn with_scopes(provider: &str, scopes: BTreeSet<String>, known: &mut Requirements) -> String {
+    let (name, scopes) = (format!("{provider}.scoped"), Vec::from_iter(scopes));
+    let name = match &*scopes {
+        [] => return provider.to_owned(),
+        [own] if own == provider => fit(&name),
+        _ => with_hash(&name, &format!("{provider} {}", scopes.join(" "))),
+    };
+    let all = ("all", Some(Node::texts(&[provider.to_owned()])));
+    known.insert(name.clone(), Node::map([all, ("scopes", Some(Node::texts(&scopes)))]));
+    name
+}
+
+/// Of two such alternatives, the policy sees only the identity of the first that authenticates.
+fn repeats_combination(operation: &Operation) -> bool {
+    let mut seen = BTreeSet::new();
+    let mut combined = operation.security.iter().filter(|uses| uses.len() > 1);
+    combined.any(|uses| !seen.insert(BTreeSet::from_iter(uses.iter().map(|it| it.name.as_str()))))
 }
 
 /// A policy sees only an alternative's first provider. So a caller who met another alternative with

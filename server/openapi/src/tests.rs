@@ -137,7 +137,7 @@ servers:
 fn security_becomes_auth_scopes_and_policy() {
     for (security, auth, scopes, allow) in [
         ("[{oauth: [b, a]}]", "api.oauth", "[a, b]", "-"),
-        ("[{key: [], oauth: [a]}]", "api.oauth.and.api.key", "[a]", "-"),
+        ("[{key: [], oauth: [a]}]", "api.oauth.and.api.key.scoped", "[a]", "-"),
         (
             "[{basic: []}, {User: []}]",
             "api.basic.or.api.user",
@@ -164,7 +164,12 @@ fn security_becomes_auth_scopes_and_policy() {
             r"'\'||true||\'\\' in S || 'b' in S",
         ),
         // A token with `a` alone must not pass without the key.
-        ("[{oauth: [a], key: []}, {oauth: [b]}]", "api.oauth.or.api.oauth.and.api.key", "[b]", "-"),
+        (
+            "[{oauth: [a], key: []}, {oauth: [b]}]",
+            "api.oauth.or.api.oauth.and.api.key.scoped",
+            "[b]",
+            "-",
+        ),
     ] {
         let found = imported(&format!("/a: {{get: {{security: {security}}}}}"));
         let allow = allow.replace('S', "identity.scopes").replace('P', "identity.provider ==");
@@ -172,6 +177,21 @@ fn security_becomes_auth_scopes_and_policy() {
         assert_eq!(keys, [auth, scopes, &allow], "{security}");
         assert_eq!(found.open.len(), usize::from(security.starts_with("[{},")), "{security}");
     }
+}
+
+#[test]
+fn combined_schemes_keep_their_own_scopes() {
+    let found = imported(
+        "/a: {get: {security: [{oauth: [a], oidc: [b]}]}}
+  /b: {get: {security: [{oauth: [a], oidc: [c]}]}}",
+    );
+    assert_eq!(column(&found, "scopes"), ["[a]", "[a]"]);
+    for scope in ["b", "c"] {
+        let entry = format!("{{all: [api.oidc], scopes: [{scope}]}}");
+        assert!(found.main_sections.contains(&entry), "{}", found.main_sections);
+    }
+    let found = imported("/a: {get: {security: [{oauth: [a], oidc: []}, {oauth: [], oidc: [b]}]}}");
+    assert!(found.notes.concat().contains("the scopes of both"));
 }
 
 #[test]

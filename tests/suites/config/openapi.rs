@@ -35,6 +35,7 @@ paths:
   /orders/{order-id}.json: {get: {operationId: getOrder}}
   /orders/{id}:refund: {get: {security: [{Staff: []}]}}
   /reports: {get: {security: [{Staff: []}, {Partner: [reports]}]}}
+  /refunds: {get: {security: [{Staff: [], Partner: []}]}}
   /offers: {get: {security: [{}, {Customer: []}]}}
   /health: {get: {security: []}}
 components:
@@ -145,6 +146,18 @@ async fn routes_admit_the_documented_callers() -> anyhow::Result<()> {
         };
         let response = http::get(node.edge_addr()?, path, &[header]).await?;
         assert_eq!(response.status, status, "{path} with `{scopes}`");
+    }
+    for (staff, partner, status) in [
+        ("staff", "partner", 200),
+        ("partner reports", "partner", 403),
+        ("staff", "customer", 403),
+        ("other", "partner", 403),
+        ("partner", "staff", 403),
+    ] {
+        let bearer = format!("Bearer {}", keys[staff]);
+        let headers = [("authorization", &*bearer), ("x-partner", &keys[partner])];
+        let response = http::get(node.edge_addr()?, "/v1/refunds", &headers).await?;
+        assert_eq!(response.status, status, "`{staff}` and `{partner}`");
     }
     Ok(())
 }

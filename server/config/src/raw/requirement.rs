@@ -20,6 +20,12 @@ pub(crate) struct RawRequirement {
     /// The entry of `all` that supplies each part of the identity, such as `{user: users, scopes:
     /// users}`. The part stays empty if that entry lacks it.
     pub(crate) identity_from: RawIdentityFrom,
+    /// Scopes that the requirement's identity must all have, or else the request gets 403.
+    /// Default: none.
+    ///
+    /// A route's `scopes` see only one credential of `all`. To check another, replace its entry
+    /// with a requirement such as `{all: [keys], scopes: [shop]}`.
+    pub(crate) scopes: Vec<String>,
     /// Allows requests without a credential, as anonymous. Invalid credentials are still rejected.
     /// Default: false.
     pub(crate) allow_missing: bool,

@@ -18,12 +18,13 @@ use crate::evaluator::{LogDetails, Request, Upstream, UpstreamResponse};
 const DURATION_MAX: Duration = Duration::from_secs(30 * 86_400);
 
 /// Denials for a credential or a record, which a replay cannot check.
-const REJECTIONS: [ErrorCode; 10] = [
+const REJECTIONS: [ErrorCode; 11] = [
     reasons::UNKNOWN_KEY,
     reasons::EXPIRED_KEY,
     reasons::REVOKED_KEY,
     reasons::SUSPENDED_KEY,
     reasons::KEY_NETWORK,
+    reasons::REQUIREMENT_SCOPE,
     reasons::BLOCKED,
     reasons::CLIENT_SUSPENDED,
     reasons::CLIENT_PROVIDER,

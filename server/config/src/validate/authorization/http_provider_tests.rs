@@ -48,6 +48,13 @@ requirements: {either: {any: [a, b]}}";
 }
 
 #[test]
+fn requirement_scopes_need_a_credential() {
+    let text = "providers: {k: {api_key: {}}, p: {http: {url: 'http://a/', from: []}}}
+requirements: {own: {all: [k], scopes: [a]}, judged: {all: [own, p], scopes: [b]}}";
+    assert_eq!(reported(text), ["requirements.judged.scopes"]);
+}
+
+#[test]
 fn own_user_claim_leaves_no_default_client() {
     for (claims, count) in [("{}", 2), ("{user: id}", 0), ("{user: id, client: org}", 1)] {
         let text = format!("providers: {{p: {{http: {{url: 'http://a/', claims: {claims}}}}}}}");

@@ -7,7 +7,7 @@ use tollgate_auth::{Identity, IdentityField, Requirement};
 
 use super::introspection::refuse_shared_tokens;
 use super::{Field, RESERVED_NAMES, check_name};
-use crate::authorization::Provider;
+use crate::authorization::{Provider, ProviderSettings};
 use crate::raw::RawRequirement;
 use crate::raw::lengths::REQUIREMENTS_MAX;
 use crate::report::excerpt;
@@ -60,7 +60,7 @@ pub(super) fn validate(
         }
         check_name(&field, name);
     }
-    for name in raw.keys() {
+    for (name, one) in raw {
         let mut resolver = Resolver { raw, by_name: &by_name, stack: Vec::new(), names: 0 };
         match resolver.resolve(name) {
             Ok(requirement) if requirement.providers().len() > PROVIDERS_MAX => {
@@ -71,6 +71,9 @@ pub(super) fn validate(
             }
             Ok(requirement) => {
                 refuse_shared_tokens(&section.key(name), &requirement, providers);
+                if !one.scopes.is_empty() {
+                    refuse_judges(&section.key(name).key("scopes"), &requirement, providers);
+                }
                 by_name.insert(name.clone(), requirement);
             }
             // Another requirement's error is reported there, unless it is about depth.
@@ -80,6 +83,22 @@ pub(super) fn validate(
         }
     }
     by_name
+}
+
+/// Such a service is asked only about a caller who meets the requirement, so its scopes come
+/// too late.
+fn refuse_judges(field: &Field<'_>, requirement: &Requirement, all: &[Provider]) {
+    let mut used = requirement.providers().into_iter().filter_map(|index| all.get(index));
+    let is_judge = |it: &&Provider| match &it.kind {
+        ProviderSettings::Http { service, .. } => service.sources.is_empty(),
+        _ => false,
+    };
+    if let Some(Provider { name, .. }) = used.find(is_judge) {
+        field.reject(
+            format!("`scopes` cannot apply to `{name}`, which reads no credential"),
+            "move `scopes` to the route, or to a requirement without this provider",
+        );
+    }
 }
 
 /// The keys of `identity_from` that are set. The tier follows the client, which also replaces it.
@@ -184,7 +203,7 @@ impl<'a> Resolver<'a> {
             return provider.ok_or(ResolveError { requirement, kind: ErrorKind::Unknown });
         };
         self.stack.push(name);
-        let requirement = match (one.any.as_slice(), one.all.as_slice()) {
+        let mut requirement = match (one.any.as_slice(), one.all.as_slice()) {
             ([], []) | ([_, ..], [_, ..]) => return Err(unresolved(ErrorKind::Malformed)),
             (any, []) => Requirement::Any(self.resolve_all(any)?),
             ([], all) if identity_sources(one).next().is_none() => {
@@ -198,6 +217,10 @@ impl<'a> Resolver<'a> {
             }
         };
         self.stack.pop();
+        if !one.scopes.is_empty() {
+            let scopes = one.scopes.iter().map(|scope| scope.as_str().into()).collect();
+            requirement = Requirement::Scoped(Box::new(requirement), scopes);
+        }
         if !one.allow_missing {
             let has_tier = !one.anonymous_tier.is_empty();
             return if has_tier { Err(unresolved(ErrorKind::UnusedTier)) } else { Ok(requirement) };
