@@ -21,11 +21,11 @@ pub trait StandIn {
 /// Why an upstream sends no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoResponse {
-    /// It takes no connection.
+    /// The upstream takes no connection.
     Unreachable,
-    /// It gets the request, and closes the connection.
+    /// The upstream gets the request, and closes the connection.
     Reset,
-    /// It gets the request, and stays silent.
+    /// The upstream gets the request, and stays silent.
     Timeout,
 }
 

@@ -80,7 +80,7 @@ impl Options {
 }
 
 impl Settings<'_> {
-    /// What the file records.
+    /// The settings as the file records them.
     pub(crate) fn to_node(&self) -> Node {
         let Options { upstream, base_path, providers, .. } = &self.all;
         let named = providers.iter().map(|(scheme, name)| (&**scheme, Some(Node::text(name))));

@@ -19,7 +19,7 @@ pub(crate) struct Target {
 /// Checks the value of `--base-path`.
 ///
 /// # Errors
-/// It is not a literal path.
+/// The text is not a literal path.
 pub fn parse_base_path(text: &str) -> Result<String, String> {
     let is_literal = PathPattern::parse(text).is_ok_and(|pattern| pattern.is_literal());
     is_literal.then(|| text.to_owned()).ok_or("expected a path such as `/v1`, or `/`".to_owned())

@@ -17,7 +17,7 @@ const ACTIONS: [&str; 4] = ["compose", "redirect", "direct_response", "show_quot
 pub(crate) struct Update {
     /// The keys to set or remove.
     pub(crate) changes: Vec<(&'static str, Option<Node>)>,
-    /// What the next import compares with.
+    /// The route that the next import compares with.
     pub(crate) record: Route,
 }
 

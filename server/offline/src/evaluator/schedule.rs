@@ -21,7 +21,7 @@ const WAITERS_MAX: usize = 10_000;
 
 /// Something that has happened to the request with an ID.
 pub(crate) enum Event {
-    /// It has found no free slot, and waits.
+    /// The request has found no free slot, and waits.
     Waiting(Rc<Request>, Outcome),
     Decided(u64, Rc<Request>, Outcome),
     /// It has ended, after it held or paid something.

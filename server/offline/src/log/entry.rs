@@ -74,7 +74,7 @@ pub(super) struct Caller {
     pub(super) tier: Option<Box<str>>,
 }
 
-/// What only Tollgate's own log has.
+/// The fields that only Tollgate's own log has.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct OwnFields {
     pub(super) denial_reason: Option<Box<str>>,
@@ -88,16 +88,16 @@ pub(super) struct OwnFields {
 /// Why a line is no request that can be replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum SkipError {
-    /// It is in none of the formats.
+    /// The line is in none of the formats.
     #[error("not in a known format")]
     Format,
-    /// It starts as JSON does.
+    /// The line starts as JSON does, but cannot be parsed.
     #[error("invalid or incomplete JSON")]
     Json,
-    /// Its time is missing or impossible.
+    /// The line's time is missing or impossible.
     #[error("no valid time")]
     Time,
-    /// It has `OPTIONS *`, or is no HTTP request.
+    /// The line has `OPTIONS *`, or is no HTTP request.
     #[error("no method and path")]
     Path,
     /// The edge has redirected or refused it, or it was a preflight.

@@ -37,7 +37,7 @@ const UNUSABLE_LINES_MAX: u64 = 100_000;
 pub struct Source {
     /// The name for messages.
     pub name: String,
-    /// Its plain or compressed bytes.
+    /// The log's plain or compressed bytes.
     pub stream: Box<dyn Read>,
 }
 
@@ -57,7 +57,7 @@ pub struct LinePosition {
     line: u64,
 }
 
-/// What was read so far.
+/// Statistics of the lines read so far.
 #[derive(Debug, Default)]
 pub struct LogStats {
     /// The lines that are not empty.
@@ -146,7 +146,7 @@ impl LogReader {
         Ok(Some((next.entry, next.position)))
     }
 
-    /// What was read so far.
+    /// Statistics of the lines read so far.
     pub const fn stats(&self) -> &LogStats {
         &self.stats
     }

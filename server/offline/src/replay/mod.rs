@@ -36,7 +36,7 @@ const PROGRESS_REQUESTS: u64 = 10_000;
 /// Lines with another verdict than the logged one that a report names.
 const DIFFERENCES_MAX: usize = 100;
 
-/// What to replay logs with.
+/// The settings of a replay.
 pub struct Replay {
     /// The configuration.
     pub config: Rc<OfflineConfig>,

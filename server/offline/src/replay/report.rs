@@ -12,7 +12,7 @@ pub struct Report {
     pub lines: u64,
     /// The requests that were replayed.
     pub requests: u64,
-    /// Those that were denied, for any reason.
+    /// The requests that were denied, for any reason.
     pub denied: u64,
     /// The time of the first request.
     pub first: String,
@@ -49,7 +49,7 @@ pub struct Report {
 pub struct SkippedLines {
     /// The reason, in words.
     pub reason: String,
-    /// Their number.
+    /// The number of skipped lines.
     pub lines: u64,
     /// The first of them, as `FILE:LINE`.
     pub first: String,
@@ -60,9 +60,9 @@ pub struct SkippedLines {
 pub struct RouteReport {
     /// The route's ID.
     pub route: String,
-    /// Its requests.
+    /// The route's requests.
     pub requests: u64,
-    /// Those that were denied.
+    /// The requests that were denied.
     pub denied: u64,
     /// The most requests in one minute of the clock.
     pub peak_per_minute: u64,
@@ -86,11 +86,11 @@ pub struct LimitReport {
     pub moves_burst: bool,
     /// The requests that it counted.
     pub requests: u64,
-    /// Those that it denied.
+    /// The requests that the limit denied.
     pub denied: u64,
-    /// Its callers.
+    /// The limit's callers.
     pub callers: u64,
-    /// Those with a denial.
+    /// The callers with a denial.
     pub denied_callers: u64,
     /// The callers' most hits in one window.
     pub peaks: Peaks,
@@ -128,11 +128,11 @@ pub struct Needed {
 pub struct CallerReport {
     /// Its values, such as `ip=203.0.113.7`; empty for a shared counter.
     pub caller: String,
-    /// Its requests.
+    /// The caller's requests.
     pub requests: u64,
-    /// Those that the limit denied.
+    /// The requests that the limit denied.
     pub denied: u64,
-    /// Its most hits in one window.
+    /// The caller's most hits in one window.
     pub peak: u64,
     /// The smallest number that would deny it nothing.
     pub needed: Option<u64>,
@@ -143,7 +143,7 @@ pub struct CallerReport {
 pub struct UnevaluatedReport {
     /// The limit's name.
     pub limit: String,
-    /// What the log lacks.
+    /// The values that the log lacks.
     pub missing: String,
     /// The requests that the limit did not count.
     pub left_out: u64,
@@ -192,7 +192,7 @@ pub struct ChangedOutcome {
 pub struct ChangedCaller {
     /// Such as `client=acme`.
     pub caller: String,
-    /// Its changed requests.
+    /// The caller's changed requests.
     #[serde(flatten)]
     pub counts: ChangeCounts,
 }
@@ -200,7 +200,7 @@ pub struct ChangedCaller {
 /// The requests whose verdict is not the logged one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LogDifferences {
-    /// Their number.
+    /// The number of requests that differ.
     pub requests: u64,
     /// The first of them, as `FILE:LINE`.
     pub first: Vec<String>,

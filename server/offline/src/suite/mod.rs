@@ -35,7 +35,7 @@ pub struct Suite {
 
 struct Test {
     name: String,
-    /// Its position in the file.
+    /// The test's position in the file.
     index: usize,
     start: Wall,
     clients: Clients,
@@ -61,7 +61,7 @@ enum Action {
 pub struct TestResult {
     /// The test's name.
     pub name: String,
-    /// Its file.
+    /// The test's file.
     pub file: String,
     /// The line on which it starts.
     pub line: u32,
@@ -74,7 +74,7 @@ pub struct TestResult {
 pub struct Failure {
     /// The line of the expected value.
     pub line: u32,
-    /// What was expected, and what was found.
+    /// The expected and the actual value.
     pub message: String,
 }
 

@@ -36,7 +36,7 @@ pub struct Probe<'a> {
     findings: Mutex<Findings>,
 }
 
-/// What a request's limits did.
+/// The results of a request's limits.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
     /// The counters that the request met, in order.
@@ -79,7 +79,7 @@ pub struct CountedLimit {
 pub struct UnevaluatedLimit {
     /// The limit's name.
     pub name: Arc<str>,
-    /// What the log lacks, as a plural noun.
+    /// The values that the log lacks, as a plural noun.
     pub missing: &'static str,
     /// Whether it has counted the values and the cost that were logged for it. Otherwise it was
     /// left out.
@@ -122,7 +122,7 @@ impl<'a> Probe<'a> {
         Self { assumed, logged_limits, is_retry, findings: Mutex::default() }
     }
 
-    /// What the decision's limits did.
+    /// The results of the decision's limits.
     pub fn into_findings(self) -> Findings {
         self.findings.into_inner()
     }
