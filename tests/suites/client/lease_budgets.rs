@@ -8,16 +8,21 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use tollgate_client::{Check, Client, Decide as _};
+use tollgate_core::time::{Clock as _, SLEW_PPM_MAX, saturating_nanos};
+use tollgate_runtime::clock::SystemClock;
 use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::Cluster;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::wait::{self, Probe};
 
-use crate::client::lease_fixture::{lease_hits, open_cluster};
+use crate::client::lease_fixture::{builder, lease_hits, open_cluster};
 
 const SECOND: u64 = 1_000_000_000;
-/// The ledger's windows may be this far from the wall clock's.
+/// The ledger's windows may be this far from the wall clock's, apart from [`clock_lag`].
 const SKEW: u64 = 5_000_000;
+/// The checks that measure a clock's lag. The quickest of them gives the best bound.
+const LAG_SAMPLES: usize = 10;
 
 const LIMITS: &str = "
 limits:
@@ -50,6 +55,8 @@ struct Scene {
     callers: Vec<Process>,
     agents: Vec<Agent>,
     cluster: Cluster,
+    /// Calls the nodes, without leases.
+    client: Client,
     log: PathBuf,
 }
 
@@ -62,7 +69,8 @@ impl Scene {
             agents.push(Agent::start(cluster.dir(), name, &nodes, &keys, LIMITS).await?);
         }
         let log = cluster.dir().join("requests");
-        let mut scene = Self { callers: Vec::new(), agents, cluster, log };
+        let client = builder(&nodes).build()?;
+        let mut scene = Self { callers: Vec::new(), agents, cluster, client, log };
         scene.callers = (0..4).map(|at| scene.caller(at)).collect::<anyhow::Result<_>>()?;
         Ok(scene)
     }
@@ -110,16 +118,20 @@ impl Scene {
     }
 
     /// Checks every counter, and returns what each admitted of what an exact limiter would have.
-    fn verify(&self, title: &str) -> anyhow::Result<BTreeMap<String, f64>> {
+    async fn verify(&self, title: &str) -> anyhow::Result<BTreeMap<String, f64>> {
         let mut used = BTreeMap::new();
         for (counter, requests) in self.requests()? {
-            let limit = counter.split('/').next().context("no limit")?;
+            let (limit, user) = counter.split_once('/').context("no user")?;
+            let lag = match limit {
+                "hour" | "second" => {
+                    let check = Check::limit(limit).value("user", user);
+                    clock_lag(&self.client, check, requests[0].before).await?
+                }
+                _ => 0,
+            };
             let allowed: Vec<_> = requests.iter().copied().filter(|one| one.allowed).collect();
-            ensure!(
-                excess(limit, &allowed) == 0,
-                "{counter} is over by {}",
-                excess(limit, &allowed)
-            );
+            let over = excess(limit, &allowed, lag);
+            ensure!(over == 0, "{counter} is over by {over}, with a clock lag of {lag} ns");
             let part = allowed.len() as f64 / ideal(limit, &requests) as f64;
             println!(
                 "{title}: {counter}: {} allowed, {:.1} % of ideal",
@@ -133,16 +145,36 @@ impl Scene {
     }
 }
 
-/// By how many hits the limit was certainly exceeded.
-fn excess(limit: &str, allowed: &[Request]) -> u64 {
+/// How many nanoseconds after the wall clock's a counter's fixed windows can have begun, at any
+/// time from `since` on.
+///
+/// A new leader continues from the last entry's timestamp, and cannot know how long that entry
+/// took to arrive. So each election delays the windows, by more on a busy machine.
+async fn clock_lag(client: &Client, check: Check, since: u64) -> anyhow::Result<u64> {
+    let (check, clock) = (check.hits(0), SystemClock::start());
+    let mut lag = SECOND;
+    for _ in 0..LAG_SAMPLES {
+        let decision = client.check(&check).await?;
+        let reset_after = decision.statuses().first().context("no status")?.reset_after;
+        let window_end = clock.wall().as_nanos() + saturating_nanos(reset_after);
+        lag = lag.min(((window_end + SKEW) % SECOND).saturating_sub(SKEW));
+    }
+    let corrected = clock.wall().as_nanos().saturating_sub(since) / 1_000_000 * SLEW_PPM_MAX;
+    ensure!(lag < SECOND / 2, "the windows are {lag} ns from the wall clock's");
+    Ok(lag + corrected)
+}
+
+/// By how many hits the limit was certainly exceeded, if fixed windows began up to `lag` late.
+fn excess(limit: &str, allowed: &[Request], lag: u64) -> u64 {
     let within = |from: u64, to: u64| {
         allowed.iter().filter(|one| one.before >= from && one.after < to).count() as u64
     };
     // Hits near a boundary may belong to either window, so spans of several are checked too.
     let fixed = |at: u64, length: u64, limit: u64| {
         let start = at / length * length;
-        let over =
-            |n: u64| within(start + SKEW, start + n * length - SKEW).saturating_sub(n * limit);
+        let over = |n: u64| {
+            within(start + SKEW + lag, start + n * length - SKEW).saturating_sub(n * limit)
+        };
         (1..=8).map(over).max().unwrap_or(0)
     };
     let from = |first: &Request| match limit {
@@ -181,7 +213,7 @@ fn ideal(limit: &str, requests: &[Request]) -> usize {
 async fn holders_use_the_whole_budget() -> anyhow::Result<()> {
     let scene = Scene::start().await?;
     scene.run_for(6.0).await?;
-    for (counter, used) in scene.verify("without faults")? {
+    for (counter, used) in scene.verify("without faults").await? {
         let expected = if counter.starts_with("sliding") { 0.85 } else { 0.95 };
         ensure!(used >= expected, "{counter}: {used}");
     }
@@ -219,7 +251,7 @@ async fn failing_holders_never_exceed_limits() -> anyhow::Result<()> {
     scene.callers[0] = scene.caller(0)?;
     scene.agents[1].restart().await?;
     scene.run_for(2.5).await?;
-    scene.verify("with faults")?;
+    scene.verify("with faults").await?;
     let expired = lease_hits(&scene.cluster.nodes()[0], "hour", "expired").await?;
     ensure!(expired > 0, "no holder was lost with a lease");
     Ok(())
