@@ -56,7 +56,9 @@ impl Upstream {
     /// # Errors
     /// When no port can be had.
     pub async fn start() -> anyhow::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.context("upstream")?;
+        // Tokio's backlog of 128 overflows in a burst, and the edge then times out connecting.
+        let listener = tollgate_runtime::listen::tcp(SocketAddr::from(([127, 0, 0, 1], 0)))?;
+        let listener = TcpListener::from_std(listener)?;
         let address = listener.local_addr()?;
         let received = Arc::new(AtomicU64::new(0));
         let mut accepting = JoinSet::new();
