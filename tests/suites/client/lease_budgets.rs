@@ -50,6 +50,13 @@ struct Request {
     after: u64,
 }
 
+/// The faults of a run. Only an election may delay the windows.
+#[derive(Clone, Copy)]
+enum Faults {
+    None,
+    WithElection,
+}
+
 struct Scene {
     /// Two that hold leases from the nodes, and one for each agent.
     callers: Vec<Process>,
@@ -118,12 +125,12 @@ impl Scene {
     }
 
     /// Checks every counter, and returns what each admitted of what an exact limiter would have.
-    async fn verify(&self, title: &str) -> anyhow::Result<BTreeMap<String, f64>> {
+    async fn verify(&self, faults: Faults) -> anyhow::Result<BTreeMap<String, f64>> {
         let mut used = BTreeMap::new();
         for (counter, requests) in self.requests()? {
             let (limit, user) = counter.split_once('/').context("no user")?;
-            let lag = match limit {
-                "hour" | "second" => {
+            let lag = match (faults, limit) {
+                (Faults::WithElection, "hour" | "second") => {
                     let check = Check::limit(limit).value("user", user);
                     clock_lag(&self.client, check, requests[0].before).await?
                 }
@@ -133,11 +140,7 @@ impl Scene {
             let over = excess(limit, &allowed, lag);
             ensure!(over == 0, "{counter} is over by {over}, with a clock lag of {lag} ns");
             let part = allowed.len() as f64 / ideal(limit, &requests) as f64;
-            println!(
-                "{title}: {counter}: {} allowed, {:.1} % of ideal",
-                allowed.len(),
-                part * 100.0
-            );
+            println!("{counter}: {} allowed, {:.1} % of ideal", allowed.len(), part * 100.0);
             used.insert(counter, part);
         }
         ensure!(used.len() == DEMAND.len() * USERS.len(), "{used:?}");
@@ -145,8 +148,8 @@ impl Scene {
     }
 }
 
-/// How many nanoseconds after the wall clock's a counter's fixed windows can have begun, at any
-/// time from `since` on.
+/// An upper bound, in nanoseconds, of how far a counter's clock has lagged behind the wall clock
+/// from `since` on.
 ///
 /// A new leader continues from the last entry's timestamp, and cannot know how long that entry
 /// took to arrive. So each election delays the windows, by more on a busy machine.
@@ -159,9 +162,10 @@ async fn clock_lag(client: &Client, check: Check, since: u64) -> anyhow::Result<
         let window_end = clock.wall().as_nanos() + saturating_nanos(reset_after);
         lag = lag.min(((window_end + SKEW) % SECOND).saturating_sub(SKEW));
     }
-    let corrected = clock.wall().as_nanos().saturating_sub(since) / 1_000_000 * SLEW_PPM_MAX;
+    // The leader has slewed its clock meanwhile, so the lag may have been greater.
+    let slewed = clock.wall().as_nanos().saturating_sub(since) / 1_000_000 * SLEW_PPM_MAX;
     ensure!(lag < SECOND / 2, "the windows are {lag} ns from the wall clock's");
-    Ok(lag + corrected)
+    Ok(lag + slewed)
 }
 
 /// By how many hits the limit was certainly exceeded, if fixed windows began up to `lag` late.
@@ -213,7 +217,7 @@ fn ideal(limit: &str, requests: &[Request]) -> usize {
 async fn holders_use_the_whole_budget() -> anyhow::Result<()> {
     let scene = Scene::start().await?;
     scene.run_for(6.0).await?;
-    for (counter, used) in scene.verify("without faults").await? {
+    for (counter, used) in scene.verify(Faults::None).await? {
         let expected = if counter.starts_with("sliding") { 0.85 } else { 0.95 };
         ensure!(used >= expected, "{counter}: {used}");
     }
@@ -251,7 +255,7 @@ async fn failing_holders_never_exceed_limits() -> anyhow::Result<()> {
     scene.callers[0] = scene.caller(0)?;
     scene.agents[1].restart().await?;
     scene.run_for(2.5).await?;
-    scene.verify("with faults").await?;
+    scene.verify(Faults::WithElection).await?;
     let expired = lease_hits(&scene.cluster.nodes()[0], "hour", "expired").await?;
     ensure!(expired > 0, "no holder was lost with a lease");
     Ok(())
