@@ -77,5 +77,5 @@ pub use slots::{Slot, Slots};
 struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/client.md")]
+#[doc = include_str!("../../docs/guides/rust-client.md")]
 struct Manual;

@@ -17,9 +17,9 @@ fn documented_dependency_count_is_current() {
     let package = |line: &str| line.split(' ').take(2).map(str::to_owned).collect::<Vec<_>>();
     let packages: BTreeSet<_> = text.lines().filter(|line| !line.is_empty()).map(package).collect();
     let others = packages.iter().filter(|package| package[0] != "tollgate-client").count();
-    let page = std::fs::read_to_string(root.join("docs/client.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/guides/rust-client.md")).unwrap();
     let sentence = format!("brings {others} crates");
-    assert!(page.contains(&sentence), "docs/client.md lacks `{sentence}`:\n{text}");
+    assert!(page.contains(&sentence), "the manual lacks `{sentence}`:\n{text}");
     for heavy in ["axum", "envoy-types", "serde", "tollgate-runtime"] {
         assert!(packages.iter().all(|package| package[0] != heavy), "{heavy} came along:\n{text}");
     }

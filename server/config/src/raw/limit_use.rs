@@ -37,6 +37,11 @@ pub(crate) struct RawLimitUse {
     /// With 0, the limit does not apply. A request gets 400 if the expression fails, or if its
     /// result is negative, fractional or too large. An expression that reads `response` or `usage`
     /// is settled when the request ends; see `docs/costs.md`.
+    ///
+    /// CEL does not mix integers and fractions, so write `double(usage.input) * 0.15`. Such a cost
+    /// from the response is rounded up, but a division of integers rounds down. A whole number in
+    /// `response.body` works as either. Use `double` if a header, trailer or member in `usage` can
+    /// have a fraction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawCost"))]
     pub(crate) cost: Option<RawCost>,
@@ -52,6 +57,9 @@ pub(crate) struct RawLimitUse {
     ///
     /// On a metered or credit limit, a `cost` that only chooses among constants holds the largest
     /// by default. A number above the caller's whole quota is cut to that quota.
+    ///
+    /// An expression holds at least 1. `tollgate check` warns if a constant price exceeds the hold,
+    /// or if any other price has no `reserve`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawReserve"))]
     pub(crate) reserve: Option<RawReserve>,
