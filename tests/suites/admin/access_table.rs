@@ -1,4 +1,4 @@
-//! The table of docs/security.md, cell by cell, against real processes: who may do what by default.
+//! The table of default access in docs/reference/access.md, cell by cell, against real processes.
 //!
 //! Observed access is compared with the table's text, so changing a default means changing a cell.
 //! The callers and probes are in `access_fixture.rs`.
@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 
 use crate::admin::access_fixture::{AccessFixture, CALLERS, LISTENERS};
 
-const PAGE: &str = include_str!("../../../docs/security.md");
+const PAGE: &str = include_str!("../../../docs/reference/access.md");
 
 /// The start of the table's header row.
 const HEAD: &str = "| listener |";
@@ -22,7 +22,7 @@ fn table() -> anyhow::Result<Vec<Vec<&'static str>>> {
     let lines = PAGE.lines().skip_while(|line| !line.starts_with(HEAD));
     let lines = lines.take_while(|line| line.starts_with('|'));
     let rows: Vec<_> = lines.filter(|line| !line.starts_with("|-")).map(cells).collect();
-    let columns = rows.first().context("docs/security.md has no table of listeners")?.len();
+    let columns = rows.first().context("the page has no table of listeners")?.len();
     ensure!(rows.iter().all(|row| row.len() == columns), "rows of different lengths: {rows:?}");
     Ok(rows)
 }
@@ -53,7 +53,7 @@ async fn access_is_as_the_table_says() -> anyhow::Result<()> {
     }
     ensure!(
         mismatches.is_empty(),
-        "docs/security.md is wrong, or a default is:\n{}",
+        "docs/reference/access.md is wrong, or a default is:\n{}",
         mismatches.join("\n")
     );
     Ok(())

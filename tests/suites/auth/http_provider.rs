@@ -1,4 +1,4 @@
-//! The `http` provider, with the recipes of docs/identity.md.
+//! The `http` provider, with the recipes of docs/concepts/identity.md.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -21,7 +21,7 @@ use super::session_service::SessionService;
 use super::stream_fixture::StreamUpstream;
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
-const DOCUMENT: &str = include_str!("../../../docs/identity.md");
+const DOCUMENT: &str = include_str!("../../../docs/concepts/identity.md");
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 const SESSIONS: &str = "providers:

@@ -1,5 +1,5 @@
-//! The proxy configurations from docs/proxies.md, adapted to local addresses and to a
-//! provider that reads `X-Auth-Token`.
+//! The proxy configurations from docs/guides/envoy.md and docs/guides/other-proxies.md, adapted to
+//! local addresses and to a provider that reads `X-Auth-Token`.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,10 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tollgate_tests::proxy::{NGINX_IN_FOREGROUND, file};
 
-const DOCUMENT: &str = include_str!("../../../docs/proxies.md");
+const DOCUMENT: &str = concat!(
+    include_str!("../../../docs/guides/envoy.md"),
+    include_str!("../../../docs/guides/other-proxies.md"),
+);
 
 /// The addresses of proxy, node and upstream.
 #[derive(Clone, Copy)]

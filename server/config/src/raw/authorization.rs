@@ -33,6 +33,14 @@ section! {
         /// `identity.certificate` (or its `.name`, `.subject` or `.fingerprint`), or a claim such
         /// as `claims.org.id` or `claims["https://example.com/roles"]`. Characters outside
         /// printable ASCII are percent-encoded. A header whose value exceeds 4096 bytes is omitted.
+        ///
+        /// `identity.certificate` is DER in base64, `.name` is the name that matches `trust`, and
+        /// `.fingerprint` is the SHA-256 digest in hexadecimal. A CA may have copied `.subject`
+        /// unchecked from the signing request. Commas separate scopes.
+        ///
+        /// A certificate has these values only if the route's `certificate` provider accepted it.
+        /// For all but the name, Envoy needs `include_peer_certificate: true`. A standalone edge
+        /// reports the subject and the whole certificate only if its own file names one of them.
         pub(crate) headers: BTreeMap<String, String> =
             DEFAULT_HEADERS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         /// Additional headers that clients cannot send to upstreams. A trailing `*` matches any
@@ -40,6 +48,14 @@ section! {
         ///
         /// Spellings such as `X-Auth-Id`, `x_auth_id` and `X.Auth-Id` count as the same name. A
         /// wildcard does not cover headers from which a provider reads credentials.
+        ///
+        /// A name in a route's `identity_headers` is also reserved, on every route that can reach
+        /// the same host and port, including through splits, rollouts, fallbacks, mirrors and
+        /// subrequests. Those routes can still give it a value with `request_headers.set`.
+        ///
+        /// A route that names no upstream, or whose endpoints contain a variable, counts as
+        /// reaching every server. A host name counts as every host with that port, and ports 80 and
+        /// 443 count as one. `tollgate check` warns where only a host name reserves a header.
         pub(crate) reserved_headers: Vec<String> = vec!["x-auth-*".to_owned()],
         /// Ambiguous path forms to allow and forward unchanged. List one only if your upstreams
         /// interpret it as Tollgate does. Default: none.
@@ -120,6 +136,10 @@ section! {
         /// See `docs/identity.md#storage`.
         ///
         /// New and rotated keys use the first pepper.
+        ///
+        /// Existing keys keep working when you set the first pepper. Losing a pepper invalidates
+        /// the keys that were hashed with it. To replace one, list the new one first and rotate the
+        /// keys. Remove the old one after the rotated keys' previous secrets have expired.
         pub(crate) peppers: Vec<String>,
         /// Response to a revoked key with the correct secret. Default: `forbidden`.
         pub(crate) revoked: RawRevokedKey,
@@ -205,6 +225,8 @@ pub(crate) enum RawDecisionLog {
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawRevocation {
     /// The `iss` claim of the revoked JWTs. Required.
+    ///
+    /// `none` has the meaning that a JWT provider's `issuer` describes.
     pub(crate) issuer: String,
     /// The `jti` claim of one revoked JWT. Default: none.
     #[serde(default)]

@@ -63,6 +63,11 @@ section! {
         /// checks needs an admin token or a client certificate. Default: true.
         ///
         /// See `docs/security.md#close-the-listeners`.
+        ///
+        /// A `viewer` without permissions gets 403. `permissions` and `lease_from` apply only to
+        /// callers with a credential. A revoked or expired credential fails from the next call on,
+        /// also within an open stream. A member that is cut off from its cluster refuses tokens,
+        /// whatever `on_unavailable` says, but accepts certificates.
         pub(crate) anonymous: bool = true,
         /// Permissions granted to every caller of this listener. Other permissions need an admin
         /// token. Decisions need no permission. Default: none.
@@ -98,6 +103,8 @@ section! {
         /// checks needs an admin token or a client certificate. Default: true.
         ///
         /// See `docs/security.md#close-the-listeners`.
+        ///
+        /// `/openapi.yaml` stays open too. The other rules are those of the gRPC listener.
         pub(crate) anonymous: bool = true,
         /// Permissions granted to every caller of this listener. Other permissions need an admin
         /// token. Decisions need no permission. Default: none.
@@ -129,6 +136,9 @@ section! {
         ///
         /// Changes apply without a restart, also to open connections. A connection is closed within
         /// a second if its certificate expires, is no longer trusted or loses all roles.
+        ///
+        /// The order, from lowest to highest, is `caller`, `billing`, `viewer`, `operator` and
+        /// `admin`.
         pub(crate) roles: Vec<RawCertificateRole>,
         /// File that stores the digests of admin tokens, relative to this file. Several nodes can
         /// share it. Default: none.
@@ -142,6 +152,9 @@ section! {
         ///
         /// Revocations are stored beside it, with the suffix `.revoked`. Nodes that share the file
         /// see a revocation after about a second.
+        ///
+        /// Tokens of the role `billing` go to a file with the suffix `.billing`, and those with the
+        /// permission `authorize` to one with `.authorize`.
         pub(crate) tokens_file: String,
     }
 }
@@ -174,11 +187,21 @@ pub(crate) struct RawTls {
     pub(crate) key: String,
     /// PEM file with the CAs that verify client certificates. Without it, no client certificate is
     /// requested. Default: none.
+    ///
+    /// It can also hold a client's self-signed certificate. Create that with `-addext
+    /// basicConstraints=CA:FALSE`, or else it is a CA, and its owner can sign for any name.
     pub(crate) client_ca: String,
     /// File with certificate revocation lists in PEM, or one in DER. Needs `client_ca`. Default:
-    /// none. Range: at most 1MiB.
+    /// none. Range: at most 16MiB.
     ///
     /// See `docs/identity.md#revoke-certificates`.
+    ///
+    /// Tollgate reads the file every second, and never resumes TLS sessions. Revoking an
+    /// intermediate CA revokes all its certificates. A CA without a CRL in the file is accepted,
+    /// and an overdue CRL stays in force.
+    ///
+    /// A node does not start if the file is invalid or too large, has a delta CRL, or has a CRL
+    /// whose signer is not in `client_ca`. A running node then keeps the previous files.
     pub(crate) client_crl: String,
     /// Whether clients must present a certificate. Needs `client_ca`. Default: `request`.
     pub(crate) client_auth: RawClientAuth,

@@ -32,12 +32,18 @@ pub(crate) struct RawProvider {
     /// Accepts tokens that one issuer calls active (RFC 7662). Default: none.
     ///
     /// See `docs/identity.md#opaque-tokens`.
+    ///
+    /// The issuer never sees an API key that Tollgate issued, or another issuer's JWT. Two such
+    /// providers in one requirement need different `prefixes` or `from`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawIntrospection"))]
     pub(crate) introspection: Option<RawIntrospection>,
     /// Asks your own session or policy service. Default: none.
     ///
     /// See `docs/identity.md#your-own-service`.
+    ///
+    /// `tollgate explain` asks the service too, unless it gets an identity in place of a
+    /// credential.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawHttpProvider"))]
     pub(crate) http: Option<RawHttpProvider>,
@@ -80,6 +86,11 @@ pub(crate) struct RawJwt {
     ///
     /// Each Amazon Cognito user pool is a separate issuer. Define one provider per pool, and
     /// combine them in a requirement with `any`.
+    ///
+    /// A revocation or block with the issuer `none` also covers every issuer that is new to the
+    /// file, so it still applies after its provider gains one. To narrow it, repeat it for the
+    /// right issuer and delete it. A reload that removes its provider is refused; after such a
+    /// start it covers all issuers.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) issuer: Option<String>,
@@ -282,6 +293,9 @@ section! {
         /// The claim is a whole number of hits in the limit's window, and replaces the tier's
         /// quota. Without the claim, the tier's or the limit's quota applies. Any other value gives
         /// 401 on the routes that enforce the limit.
+        ///
+        /// The number is from 0 to 2^53, may be a string, and counts slots for a concurrency limit.
+        /// An API key's or client's own quota takes precedence.
         pub(crate) limits: BTreeMap<String, Vec<String>>,
         /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers
         /// apart. Default: none. Range: at most {ID_PREFIX_BYTES_MAX} bytes.
@@ -307,6 +321,13 @@ pub(crate) struct RawCertificate {
     /// `spiffe://prod/`, is a prefix. Required. Range: 1 to {PROVIDER_LIST_MAX} entries.
     ///
     /// See `docs/identity.md#client-certificates`.
+    ///
+    /// The subject counts only if the certificate has no URI or DNS name. `tollgate check` warns of
+    /// an entry that can match nothing.
+    ///
+    /// If several names match, the principal becomes the identity if it matches without a wildcard.
+    /// Otherwise the first matching URI does, or else DNS name. At the edge, the principal is the
+    /// certificate's first name. Behind a proxy, it is the first URI, or else DNS name.
     pub(crate) trust: Vec<String>,
     /// Source of the client certificate. Default: `connection`.
     #[serde(default)]
