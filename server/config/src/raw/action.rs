@@ -48,6 +48,14 @@ section! {
         /// is short for `mirror: {service: next}`. Default: none.
         ///
         /// See `docs/canary.md#mirror-requests`.
+        ///
+        /// A copy leaves after the client's response has begun, and spends no quota. It has the
+        /// method, path, body and headers that the upstream got. The mirror's own `host`, timeouts
+        /// and retries apply.
+        ///
+        /// The edge copies no denied request and no WebSocket. It drops a copy if the mirror is
+        /// unhealthy or the body is incomplete. `tollgate_edge_mirror_requests_total` counts the
+        /// mirror's statuses and the dropped copies.
         pub(crate) mirror: Option<RawMirror>,
         /// Circuit breaker for this route, in addition to the endpoints' breakers. `{}` uses the
         /// defaults. Default: none.
@@ -76,6 +84,15 @@ section! {
         /// `Set-Cookie`. Default: false.
         ///
         /// See `docs/edge.md#redirects-and-cookies`.
+        ///
+        /// If `/wiki/*` is forwarded as `/*`, then `/login` becomes `/wiki/login`, and so does a
+        /// URL with the upstream's `host` or an endpoint. A URL with the client's host gets `/wiki`
+        /// before its path. URLs of other hosts or outside `path` stay unchanged, as do those in
+        /// bodies, queries and other headers.
+        ///
+        /// A cookie's `Path` is rewritten unless its name starts with `__Host-`, and a `Domain`
+        /// that names the upstream is removed. `tollgate check` rejects a `path` that it cannot
+        /// reverse, such as one that drops `*`.
         pub(crate) reverse_rewrite: bool,
         /// Method sent to the upstream, in upper case. Default: the client's method.
         pub(crate) method: String,
@@ -87,6 +104,8 @@ section! {
         /// Without this key, the default applies to each message of a gRPC call to HTTP/2
         /// upstreams. A size that you write applies to the whole call. A body that limits read can
         /// have 128 MiB at most.
+        ///
+        /// A gRPC call beyond its bound ends with `RESOURCE_EXHAUSTED`.
         pub(crate) max_body_size: Bounded<SizeLimit, 0, { 1 << 40 }, DEFAULT_BODY_BYTES>,
         /// Protocols beside WebSocket to which a request may switch with `Upgrade`, such as
         /// `SPDY/3.1` for `kubectl exec`. Default: none. Range: at most {UPGRADES_MAX} entries.
@@ -99,6 +118,9 @@ section! {
         /// `off` disables both, for long polling and event streams. Default: 0s.
         ///
         /// The timeouts for connecting and for slow clients still apply.
+        ///
+        /// A client must read some of its response every 30s. In a gRPC call, flow control slows
+        /// the sender down instead.
         pub(crate) timeout: Bounded<Timeout, 0, { 10 * MINUTE }>,
     }
 }
@@ -162,12 +184,21 @@ pub(crate) struct RawHeaderEdits {
     /// also its `&`, `=` and `+`.
     ///
     /// `${env:NAME}` and `${file:PATH}` insert a secret. See `docs/edge.md#variables-and-files`.
+    ///
+    /// Tollgate never prints or logs a value with such a secret.
     pub(crate) set: BTreeMap<String, String>,
     /// Headers to add, keeping existing values. Values take the same placeholders as `set`.
     /// Default: none.
     pub(crate) add: BTreeMap<String, String>,
     /// Names from `set` and `add` that denials, the edge's errors and preflights get too, as
     /// security headers do. Only for `response_headers`. Default: none.
+    ///
+    /// The security headers are `Strict-Transport-Security`, `Content-Security-Policy`,
+    /// `X-Content-Type-Options`, `X-Frame-Options`, `Referrer-Policy`, `Permissions-Policy`,
+    /// `Origin-Agent-Cluster`, `Cross-Origin-*`, and older ones such as `X-XSS-Protection`.
+    ///
+    /// Such a response keeps a value of its own. Responses without a route, such as 404 and
+    /// redirects to HTTPS, get those headers of `route_defaults` that have no placeholder.
     pub(crate) always: Vec<String>,
 }
 

@@ -84,6 +84,10 @@ pub(crate) struct RawLeg {
     /// true.
     ///
     /// See `docs/compose.md#compose-a-response`.
+    ///
+    /// The client gets a required subrequest's 4xx or 5xx response. It gets 502, 503 or 504 if that
+    /// subrequest times out, redirects or returns no JSON. If all subrequests fail, the client gets
+    /// the first 5xx status, or else the first 4xx status.
     #[serde(default = "super::yes")]
     pub(crate) required: bool,
     /// JSON value used if an optional subrequest fails, or if a subrequest is skipped because an

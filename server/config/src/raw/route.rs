@@ -31,6 +31,9 @@ pub(crate) struct RawRoute {
     pub(crate) matches: RawMatch,
     /// Of the routes that match a request, those with the highest priority win, however specific
     /// the others are. It can be negative. Default: 0.
+    ///
+    /// Tollgate warns of a route that a wider one covers, and of a prefix that takes some requests
+    /// of a stricter regular expression.
     #[serde(default)]
     pub(crate) priority: i64,
     /// Name of a provider or requirement, `none` to allow all requests, or `deny` to deny all.
@@ -48,6 +51,10 @@ pub(crate) struct RawRoute {
     /// Default: none.
     ///
     /// See `docs/routes.md#path-normalization`.
+    ///
+    /// A path gets 400 if it leaves its route when it is cut at `;`. A parameter such as `:id`
+    /// takes `a%2Fb` as one value. No form allows `%00`, more than three layers of encoding, or a
+    /// `..` that appears only after decoding.
     #[serde(default)]
     pub(crate) allow_path_forms: Vec<RawPathTolerance>,
     /// Scopes that the credential must all have. Default: none.
@@ -97,6 +104,16 @@ pub(crate) struct RawRoute {
     /// see `docs/compose.md#cache-headers`. Their other headers are dropped, except those in
     /// `copy_headers`.
     /// The response is compressed with gzip if a subrequest's response was.
+    ///
+    /// The response has `no-store`, `no-cache`, `private`, `must-revalidate`, `proxy-revalidate`
+    /// and `no-transform` if any subrequest has them. It has `public` and `immutable` if all have
+    /// them. A response to an authenticated request is `private`, unless all have `public` or
+    /// `s-maxage`.
+    ///
+    /// The lifetime is the shortest of `max-age`, `s-maxage` and `Expires`, less that subrequest's
+    /// `Age`. It is absent if a subrequest states none, and so are `stale-while-revalidate` and
+    /// `stale-if-error`, of which the shortest applies too. `CDN-Cache-Control` and its variants
+    /// cap `s-maxage`.
     #[serde(default)]
     pub(crate) compose: Option<RawCompose>,
     /// Returns a redirect. URL parts that are not set, including the query, stay as in the request.
@@ -123,6 +140,8 @@ pub(crate) struct RawRoute {
     pub(crate) request_headers: RawHeaderEdits,
     /// Edits to query parameters, applied in the order `remove`, `rename`, `set`, `add`. Needs
     /// `upstream`. Default: none.
+    ///
+    /// In a query with more than 100 parameters, the edge puts its own first.
     #[serde(default)]
     pub(crate) request_query: Option<RawQueryEdits>,
     /// Edits to JSON request bodies. Needs `upstream`. Without this section, bodies are forwarded
@@ -131,6 +150,10 @@ pub(crate) struct RawRoute {
     /// Edits apply in the order `unwrap`, `keep`, `remove`, `rename`, `set`, `wrap`. In JSON
     /// pointers, `*` matches all elements or members, and `/` is the whole body. Other values keep
     /// their order and digits.
+    ///
+    /// The edge keeps the last of a repeated member. It reads UTF-8 whatever the `charset`, and
+    /// forwards one JSON `Content-Type` without another charset. To accept both an object and a
+    /// list of objects, name both: `remove: [/is_admin, "/*/is_admin"]`.
     #[serde(default)]
     pub(crate) request_body: Option<RawBodyEdits>,
     /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`.
@@ -176,12 +199,23 @@ pub(crate) struct RawRoute {
     ///
     /// Do not compress a response that has a secret beside text from the request, because its size
     /// reveals the secret (BREACH). See `docs/edge.md#compression`.
+    ///
+    /// Ranges, encoded responses and those with `no-transform` stay unchanged. An HTTP/1.0 client
+    /// gets a response of known length uncompressed, so that it can detect a cut. While a core
+    /// compresses 256 responses, it sends further ones uncompressed.
+    ///
+    /// The `ETag` `"v1"` becomes `W/"v1--gzip"`, which the edge restores in conditional requests.
     #[serde(default)]
     pub(crate) compression: Option<RawCompression>,
     /// Whether the edge corrects cache headers for what it adds to a request or response. Default:
     /// `protect`.
     ///
     /// See `docs/edge.md#shared-caches`.
+    ///
+    /// `private` replaces `public` and `s-maxage`, and keeps `max-age`. The edge then also removes
+    /// `CDN-Cache-Control` and its vendor variants, `Surrogate-Control`, `Edge-Control` and
+    /// `X-Accel-Expires`. When it adds to `Vary`, it sends one line, because nginx before 1.23
+    /// reads only the last.
     #[serde(default)]
     pub(crate) cache_headers: RawCacheHeaders,
     /// Adds deprecation headers to responses, except to rejections. Default: none.
@@ -251,6 +285,10 @@ section! {
     pub(crate) struct RawMatch {
         /// Host names without ports. `*.example.com` matches all subdomains. An empty list matches
         /// every host. Default: none.
+        ///
+        /// HTTP/1.0 requests may omit `Host`, as health checks do. They match only routes without
+        /// `hosts`, and their `request.host` is empty. The upstream gets its first endpoint as
+        /// `Host`, unless a `host` is set.
         pub(crate) hosts: Vec<String>,
         /// Path pattern: exact (`/orders`), with parameters (`/users/:id`, `/calls/{id}.json`), a
         /// prefix (`/static/*`), or a regular expression after `~`. A list of up to 64 patterns
@@ -261,6 +299,12 @@ section! {
         /// `:id(int)` matches up to 19 digits, and `:id(uuid)` a UUID. `:id(slug)` matches
         /// lower-case letters and digits with single hyphens between them. The named groups of a
         /// regular expression become parameters.
+        ///
+        /// Of two parameters in one segment, the first takes as much as it can. Each pattern of a
+        /// list has its own precedence.
+        ///
+        /// All regular expressions have the syntax of Rust's `regex` crate. As in RE2, `\d`, `\s`,
+        /// `\w` and `\b` are ASCII.
         pub(crate) path: RawPaths = RawPaths::One("/*".to_owned()),
         /// Methods, in upper case. An empty list matches every method. Default: none.
         ///

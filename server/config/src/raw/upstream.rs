@@ -37,6 +37,15 @@ section! {
         pub(crate) endpoints: Vec<String>,
         /// HTTP version used with the endpoints. gRPC needs `http2`, and WebSocket needs `http1`.
         /// Default: `http1`.
+        ///
+        /// HTTP/2 pings stay within the default limits of gRPC servers. The edge sends one every
+        /// 330s while requests are in flight. It also sends one if a request times out or is
+        /// abandoned and the connection has had no response since it began, and then none until the
+        /// next response.
+        ///
+        /// If a ping is not acknowledged, new requests use another connection after 1s, and the
+        /// connection closes after 20s. On Linux, it also closes if the host acknowledges no TCP
+        /// packet for 50s.
         pub(crate) protocol: RawProtocol = RawProtocol::Http1,
         /// TLS to the endpoints. `{}` verifies them with the system's CAs. Without this section,
         /// only `https://` endpoints use TLS. Default: none.
@@ -108,6 +117,11 @@ section! {
         ///
         /// Turn it off for clients that mistake them for the final response, as Python's
         /// `http.client` does.
+        ///
+        /// They do not extend `timeout`, and lose the headers in `response_headers.remove`. The
+        /// edge answers `Expect: 100-continue` itself, and drops an upstream's 100. It drops all
+        /// interim responses on a composed route, and while 64 KiB of them wait for an HTTP/1.1
+        /// client or were sent for one HTTP/2 request.
         pub(crate) interim_responses: bool = true,
         /// Maximum number of retries per request. Without `retry_on`, each needs another endpoint.
         /// Default: 2.
@@ -123,6 +137,10 @@ section! {
         /// This covers failed connection attempts, `REFUSED_STREAM` and GOAWAY. With 0, keep
         /// `idle_timeout` below the upstream's own: a request fails if its connection closes while
         /// it is sent.
+        ///
+        /// After a close or an invalid response head on a reused connection, the edge resends an
+        /// idempotent request once, unless its retries are used up. After 408 with
+        /// `Connection: close` there, it resends an idempotent request that has no body.
         pub(crate) retries: Integer<0, 10, 2>,
         /// Responses to retry: statuses (`429`, `5xx`) and gRPC codes (`unavailable`). Add
         /// `non_idempotent` to retry every method. Default: as described for `retries`.
