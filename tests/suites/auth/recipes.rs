@@ -1,4 +1,5 @@
-//! The recipes of docs/recipes.md, at the edge and behind Envoy and nginx.
+//! The recipes of docs/guides/limit-recipes.md and docs/guides/support.md, at the edge and behind
+//! Envoy and nginx.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,7 +16,10 @@ use tollgate_tests::upstream::Upstream;
 
 use super::proxy_configs::{self, ProxyAddresses};
 
-const DOCUMENT: &str = include_str!("../../../docs/recipes.md");
+const DOCUMENT: &str = concat!(
+    include_str!("../../../docs/guides/limit-recipes.md"),
+    include_str!("../../../docs/guides/support.md")
+);
 
 /// Lets the proxies' start-up probes pass.
 const FIRST_ROUTES: &str = "routes: [{id: api, auth: none, upstream: shop}]\n";
@@ -202,7 +206,7 @@ providers:
     }
 
     async fn networks(&self) -> anyhow::Result<()> {
-        self.load("Exempt the office", &[("192.0.2.0/24", "127.0.0.3")]).await?;
+        self.load("Exempt a network", &[("192.0.2.0/24", "127.0.0.3")]).await?;
         let office = Call { from: OTHER, ..CALL };
         self.exhaust(CALL, 10).await?;
         self.pass(office, 11).await?;

@@ -44,6 +44,9 @@ pub(crate) struct RawLimit {
     pub(crate) rate: Option<Rate>,
     /// Hits allowed per window. 0 denies every hit. Needs `window`. Default: none. Range: 0 to
     /// {HITS_MAX}.
+    ///
+    /// Envoy's 32-bit fields saturate at larger numbers, for which a rate-limit file needs
+    /// `limit: NAME`. The `RateLimit` headers stop at 15 digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", range(min = 0, max = tollgate_core::descriptor::HITS_MAX)))]
     pub(crate) limit: Option<u64>,
@@ -94,6 +97,10 @@ pub(crate) struct RawLimit {
     ///
     /// A request holds its slot until its response, stream or WebSocket ends. A cluster needs
     /// feature level 10. See `docs/concurrency.md`.
+    ///
+    /// If only one side of a WebSocket closes, the edge closes both after 2s. If an HTTP/1 client
+    /// sends bytes beyond its request and leaves, the edge notices only when the upstream sends
+    /// more or times out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
     pub(crate) concurrent: Option<u32>,
@@ -105,6 +112,10 @@ pub(crate) struct RawLimit {
     #[serde(default)]
     pub(crate) overdraft: bool,
     /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
+    ///
+    /// A token bucket rounds its rate down by up to 0.1% at a million hits a second, 10% at 100
+    /// million, and 50% above. A sliding window is exact up to a limit of 128, and above that
+    /// allows up to 1.6% fewer hits. Neither counts denied hits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawAlgorithm"))]
     pub(crate) algorithm: Option<RawAlgorithm>,
@@ -123,6 +134,9 @@ pub(crate) struct RawLimit {
     #[cfg_attr(test, schemars(with = "RawPenalty"))]
     pub(crate) penalty: Option<RawPenalty>,
     /// Counts and reports hits, but never denies them. Default: false.
+    ///
+    /// A request that `on_missing` would reject is skipped. One without a free slot runs without a
+    /// slot. Bans start and are shown, and take effect when shadow mode ends.
     #[serde(default)]
     pub(crate) shadow: bool,
     /// Result of a check while the cluster cannot decide. Default: `error`.
@@ -173,6 +187,18 @@ pub(crate) struct RawLimit {
     /// queue. It needs `mode: exact`, and in a cluster feature level 9. See
     /// `docs/limits.md#queue-requests`. A concurrency limit queues the requests of routes, for at
     /// most 30s. See `docs/concurrency.md#wait-for-a-slot`.
+    ///
+    /// At most 4096 requests wait for hits on one core of an edge, or in one node for Envoy. At
+    /// most 4096 wait for slots in one process, and 128 for one counter, or as many as its slots if
+    /// that is more. Further requests that would have to wait are denied. Envoy's rate-limit filter
+    /// never queues, and `tollgate explain` shows a wait for a slot as a denial.
+    ///
+    /// A free slot goes to the oldest request within 5ms on a single node, and otherwise within
+    /// 25ms and two round trips. That time grows in proportion once more than 250 counters of a
+    /// single node have waiters, or 50 of a member or agent.
+    ///
+    /// If a waiting request has an HTTP/1 body above 1MiB or of unknown length, the edge can miss
+    /// that its client has left. The upstream then gets an aborted upload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<Millis<1, MINUTE>>,
     /// HTTP status with which routes deny a request that is over the limit: 402, 429 or 503.
@@ -184,6 +210,9 @@ pub(crate) struct RawLimit {
     /// Range: at most 1KiB.
     ///
     /// Here and in `body`, `{retry_after}` is the number of seconds in `Retry-After`.
+    ///
+    /// Other braces are text. If no wait helps, a message with `{retry_after}` becomes `too many
+    /// requests`, and `body` gets `null` in its place.
     #[serde(default)]
     pub(crate) message: String,
     /// The whole body of such a denial. Default: none. Range: at most 2KiB.
@@ -333,6 +362,17 @@ pub(crate) struct RawPenalty {
     ///
     /// A ban has whole seconds. It needs `mode: exact`, and in a cluster feature level 21. See
     /// `docs/limits.md#bans`.
+    ///
+    /// A request whose cost or estimate exceeds the remaining hits starts a ban. If a cost from the
+    /// response uses up the limit, the next request starts it; a cost beyond the limit starts it at
+    /// once. In `authorization.failed_limits`, the request after the last allowed failure starts
+    /// it. No ban starts if only another limit or the holds of running requests deny the request,
+    /// if its quota is 0, or under `on_unavailable: local`.
+    ///
+    /// A ban stays after a refund, or a change of the quota, the tier or `min`. It does not apply
+    /// to an `unlimited` quota, to a request that `when` or a cost of 0 skips, or after a reload
+    /// removes `penalty`. A full counter store treats a banned counter as exhausted. A limit that
+    /// bans cannot be durable, or have `wait` or `initial_state: exhausted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "HumanDuration"))]
     pub(crate) min: Option<HumanDuration>,

@@ -1,4 +1,4 @@
-//! The recipes of docs/recipes.md that read the body.
+//! The recipes of docs/guides/limit-recipes.md that read the body.
 
 use std::net::SocketAddr;
 
@@ -10,7 +10,7 @@ use tollgate_tests::upstream::Upstream;
 
 use super::{FORM, Gateways, JSON};
 
-const DOCUMENT: &str = include_str!("../../../../docs/recipes.md");
+const DOCUMENT: &str = include_str!("../../../../docs/guides/limit-recipes.md");
 
 pub(super) const MCP: &str = "Scopes and limits for each MCP tool";
 
