@@ -182,7 +182,7 @@ def use_single_node_and_agent(image: str) -> None:
 
 
 def authenticate_pods(image: str) -> None:
-    page = (ROOT / "docs/kubernetes.md").read_text().partition("## Authenticate pods")[2]
+    page = (ROOT / "docs/operations/kubernetes.md").read_text().partition("## Authenticate pods")[2]
     values, commands, volume, *_ = re.findall(r"^```\w+\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
     with namespace("tollgate-e2e-pods") as release, ExitStack() as stack:
         stack.callback(attempt, ["kubectl", "delete", "clusterrolebinding", "public-jwks"])
@@ -212,7 +212,7 @@ def restore_snapshot(image: str) -> None:
     with namespace("tollgate") as release, tempfile.TemporaryDirectory() as folder:
         *_, backup, restore = (
             [command.replace(" ./", f" {folder}/") for command in block]
-            for block in console_blocks(ROOT / "docs/backup.md")
+            for block in console_blocks(ROOT / "docs/operations/backup.md")
         )
         release.helm("install", f"-f{HERE}/load-values.yaml", *image_values(image))
         release.wait_members(3)

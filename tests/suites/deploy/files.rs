@@ -349,7 +349,7 @@ fn units_pass_systemd_analyze() -> anyhow::Result<()> {
 fn runbook_names_only_existing_metrics() -> anyhow::Result<()> {
     let words = |text: &'static str| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let documented: Vec<_> = words(include_str!("../../../docs/reference/metrics.md")).collect();
-    let runbook = words(include_str!("../../../docs/alerts.md"));
+    let runbook = words(include_str!("../../../docs/reference/alerts.md"));
     let named: Vec<_> = runbook.filter(|word| word.starts_with("tollgate_")).collect();
     ensure!(!named.is_empty());
     for name in named {

@@ -63,9 +63,9 @@ const METERED: &str = "limits: {total: {by: [client], limit: 99, window: never, 
 
 /// The line of `cluster` that keeps a rollback possible, with the key that the manual names.
 fn pin(version: &Version) -> anyhow::Result<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/upgrade.md");
     let page = fs::read_to_string(page)?;
-    let (_, steps) = page.split_once("## Upgrade\n").context("no section on upgrades")?;
+    let (_, steps) = page.split_once("# Upgrade\n").context("no section on upgrades")?;
     let (_, step) = steps.split_once(". Set `cluster.").context("no step sets a key")?;
     let (key, _) = step.split_once('`').context("no key")?;
     Ok(format!("  {key}: {}\n", version.feature_level()?))

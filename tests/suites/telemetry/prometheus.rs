@@ -43,7 +43,7 @@ fn rules() -> anyhow::Result<Vec<Value>> {
 #[test]
 fn every_alert_has_cases_and_runbook() -> anyhow::Result<()> {
     let cases = fs::read_to_string(path("deploy/prometheus/alerts_test.yaml"))?;
-    let runbook = fs::read_to_string(path("docs/alerts.md"))?;
+    let runbook = fs::read_to_string(path("docs/reference/alerts.md"))?;
     let rules = rules()?;
     let alerts: Vec<_> =
         rules.iter().filter_map(|rule| Some((rule["alert"].as_str()?, rule))).collect();
@@ -53,9 +53,8 @@ fn every_alert_has_cases_and_runbook() -> anyhow::Result<()> {
             ensure!(cases.contains(&format!("- name: {name} {case} ")), "{name} never {case}");
         }
         ensure!(runbook.contains(&format!("\n### {name}\n")), "{name} has no section");
-        ensure!(
-            rule["annotations"]["runbook"] == format!("docs/alerts.md#{}", name.to_lowercase())
-        );
+        let link = format!("docs/reference/alerts.md#{}", name.to_lowercase());
+        ensure!(rule["annotations"]["runbook"] == link);
     }
     Ok(())
 }

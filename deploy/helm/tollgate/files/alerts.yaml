@@ -1,5 +1,6 @@
-# Alerts for Tollgate. docs/alerts.md is the runbook, and alerts_test.yaml has the tests. The rules
-# assume one `job` (in one `namespace`) per cluster, or per set of replicas behind one address.
+# Alerts for Tollgate. docs/reference/alerts.md is the runbook, and alerts_test.yaml has the tests.
+# The rules assume one `job` (in one `namespace`) per cluster, or per set of replicas behind one
+# address.
 groups:
   - name: tollgate-objective
     # The SLO: 99.9% of requests get a decision within 10 ms and before the caller's deadline.
@@ -28,7 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the decisions of {{ $labels.job }} failed or were slow in the last hour."
-          runbook: docs/alerts.md#tollgateerrorbudgetburnfast
+          runbook: docs/reference/alerts.md#tollgateerrorbudgetburnfast
       - alert: TollgateErrorBudgetBurnSteady
         expr: |
           sum_over_time(tollgate:bad_requests:rate5m[6h]) / sum_over_time(tollgate:requests:rate5m[6h]) > 0.006
@@ -37,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the decisions of {{ $labels.job }} failed or were slow in the last six hours."
-          runbook: docs/alerts.md#tollgateerrorbudgetburnsteady
+          runbook: docs/reference/alerts.md#tollgateerrorbudgetburnsteady
       - alert: TollgateErrorBudgetBurnSlow
         expr: |
           sum_over_time(tollgate:bad_requests:rate5m[3d]) / sum_over_time(tollgate:requests:rate5m[3d]) > 0.001
@@ -46,7 +47,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the decisions of {{ $labels.job }} failed or were slow in the last three days."
-          runbook: docs/alerts.md#tollgateerrorbudgetburnslow
+          runbook: docs/reference/alerts.md#tollgateerrorbudgetburnslow
       - alert: TollgateFailingOpen
         expr: |
           sum by (namespace, job) (
@@ -56,7 +57,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} may have been allowed without a rate-limit check."
-          runbook: docs/alerts.md#tollgatefailingopen
+          runbook: docs/reference/alerts.md#tollgatefailingopen
 
   - name: tollgate-cluster
     rules:
@@ -66,7 +67,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Raft group {{ $labels.group }} of {{ $labels.job }} has no leader."
-          runbook: docs/alerts.md#tollgatenoleader
+          runbook: docs/reference/alerts.md#tollgatenoleader
       # Uses the view of the member that reaches the most peers. If the members that are up
       # outnumber those that are down by at most two, one more failure loses the quorum.
       - alert: TollgateQuorumAtRisk
@@ -81,14 +82,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has members down, and its quorum is lost or will be lost if one more fails."
-          runbook: docs/alerts.md#tollgatequorumatrisk
+          runbook: docs/reference/alerts.md#tollgatequorumatrisk
       - alert: TollgateMemberDown
         expr: max by (namespace, job) (tollgate_cluster_members{state="down"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "A member of {{ $labels.job }} has been unreachable from another member for 15 minutes."
-          runbook: docs/alerts.md#tollgatememberdown
+          runbook: docs/reference/alerts.md#tollgatememberdown
       - alert: TollgateClockSkew
         expr: |
           max by (namespace, job) (tollgate_time_seconds - timestamp(tollgate_time_seconds))
@@ -97,14 +98,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clocks on the nodes of {{ $labels.job }} differ by {{ $value | humanizeDuration }}."
-          runbook: docs/alerts.md#tollgateclockskew
+          runbook: docs/reference/alerts.md#tollgateclockskew
       - alert: TollgateLocalLedgerReplicated
         expr: count by (namespace, job) (tollgate_ledger_info{kind="local"}) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.job }} run as single nodes and share no counters, so each allows the full quota."
-          runbook: docs/alerts.md#tollgatelocalledgerreplicated
+          runbook: docs/reference/alerts.md#tollgatelocalledgerreplicated
 
   - name: tollgate-node
     rules:
@@ -114,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} rejected its latest configuration."
-          runbook: docs/alerts.md#tollgateconfigrejected
+          runbook: docs/reference/alerts.md#tollgateconfigrejected
       # Excludes standalone edges, which have no counter store and may use different files.
       - alert: TollgateConfigDiverged
         expr: |
@@ -125,14 +126,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The nodes of {{ $labels.job }} are running {{ $value }} different configurations."
-          runbook: docs/alerts.md#tollgateconfigdiverged
+          runbook: docs/reference/alerts.md#tollgateconfigdiverged
       - alert: TollgateXdsDisconnected
         expr: tollgate_xds_connected == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is disconnected from its xDS server."
-          runbook: docs/alerts.md#tollgatexdsdisconnected
+          runbook: docs/reference/alerts.md#tollgatexdsdisconnected
       - alert: TollgateLedgerNearFull
         expr: |
           tollgate_ledger_keys / tollgate_ledger_keys_max > 0.85
@@ -141,14 +142,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The counter store of {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
-          runbook: docs/alerts.md#tollgateledgernearfull
+          runbook: docs/reference/alerts.md#tollgateledgernearfull
       - alert: TollgateDurableCountersNearFull
         expr: tollgate_durable_counters / tollgate_durable_counters_max > 0.85
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its maximum of durable counters."
-          runbook: docs/alerts.md#tollgatedurablecountersnearfull
+          runbook: docs/reference/alerts.md#tollgatedurablecountersnearfull
       - alert: TollgateWebhookFailing
         expr: |
           sum by (namespace, job, webhook) (increase(tollgate_webhook_attempts_total{result="failed"}[15m])) > 0
@@ -157,20 +158,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot deliver events to the webhook {{ $labels.webhook }}."
-          runbook: docs/alerts.md#tollgatewebhookfailing
+          runbook: docs/reference/alerts.md#tollgatewebhookfailing
       - alert: TollgateLiveKeyEvicted
         expr: sum by (namespace, job) (increase(tollgate_ledger_evicted_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} evicted active counters from a full counter store, so some clients may exceed their quotas."
-          runbook: docs/alerts.md#tollgatelivekeyevicted
+          runbook: docs/reference/alerts.md#tollgatelivekeyevicted
       - alert: TollgateCertificateExpiring
         expr: tollgate_tls_certificate_not_after_timestamp_seconds - time() < 14 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The TLS certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          runbook: docs/alerts.md#tollgatecertificateexpiring
+          runbook: docs/reference/alerts.md#tollgatecertificateexpiring
       - alert: TollgateAcmeFailing
         expr: |-
           tollgate_acme_failures > 0
@@ -180,14 +181,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot obtain or renew its certificate from the ACME CA."
-          runbook: docs/alerts.md#tollgateacmefailing
+          runbook: docs/reference/alerts.md#tollgateacmefailing
       - alert: TollgateTelemetryDropping
         expr: rate(tollgate_telemetry_dropped_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is dropping telemetry ({{ $labels.kind }})."
-          runbook: docs/alerts.md#tollgatetelemetrydropping
+          runbook: docs/reference/alerts.md#tollgatetelemetrydropping
 
   - name: tollgate-traffic
     rules:
@@ -200,13 +201,13 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.job }} is denying {{ $value | humanize }} hits per second, more than five times the rate at this time yesterday."
-          runbook: docs/alerts.md#tollgatedenialspike
+          runbook: docs/reference/alerts.md#tollgatedenialspike
       - alert: TollgateCanaryAborted
         expr: sum by (namespace, job, rollout) (increase(tollgate_rollout_verdicts_total{verdict="roll_back"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "The rollout {{ $labels.rollout }} was rolled back."
-          runbook: docs/alerts.md#tollgatecanaryaborted
+          runbook: docs/reference/alerts.md#tollgatecanaryaborted
       # While an upstream keeps failing, its circuit breaker alternates between open and half-open.
       # A circuit breaker that stays half-open is only waiting for a request.
       - alert: TollgateBreakerOpenLong
@@ -217,4 +218,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A circuit breaker of upstream {{ $labels.service }} has been opening repeatedly for 10 minutes."
-          runbook: docs/alerts.md#tollgatebreakeropenlong
+          runbook: docs/reference/alerts.md#tollgatebreakeropenlong

@@ -72,6 +72,10 @@ pub(crate) struct RawCluster {
     /// `replicas`. Default: 1m.
     ///
     /// It also applies to a member that cannot write to its disk, and to a move without progress.
+    ///
+    /// The cluster reverts such a move after at least 15s, tries other members, and retries that
+    /// member after three times as long. A member has two more minutes to install a complete
+    /// snapshot. A listed member gets replicas again when it returns.
     pub(crate) replace_after: Millis<SECOND, DAY, MINUTE>,
     /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
     /// `memory`.
@@ -104,6 +108,16 @@ pub(crate) struct RawCluster {
     ///
     /// The first one leads all groups until it runs out of CPU. Set the same list on all members.
     /// See `docs/regions.md#place-the-leaders`.
+    ///
+    /// Any member can win an election, and hands the group to a preferred member that has been
+    /// healthy for 5s. Above 60% load for 2s, clients and edges stop preferring the leader, until
+    /// its load stays below 20% for 30s. Above 90% for 5s, the groups spread over the preferred
+    /// members, until it stays below 30% for 30s. The load is the CPU time of each worker, or the
+    /// busy time of the Raft threads if that is more.
+    ///
+    /// The groups also spread if no preferred member stores them all, and while an earlier version
+    /// is a member. Without this key, they spread if the first member is more than 10ms from a
+    /// majority.
     pub(crate) preferred_leaders: Vec<String>,
 }
 
@@ -142,6 +156,18 @@ pub(crate) struct RawAutoJoin {
     /// How long an unlisted member may be unreachable before the cluster removes it. Default: 1m.
     ///
     /// It also applies to a member that cannot write to its disk.
+    ///
+    /// Without `replicas`, a member leaves sooner if that lets the cluster survive more failures:
+    /// after its last call if it stops, or after 3s if it fails. A listed member delays its own
+    /// shutdown by up to 15s if the majority depends on such a removal.
+    ///
+    /// With `replicas`, an unlisted member hands its replicas over whenever it stops, and gives up
+    /// after 15s in which no move advances. If it is killed earlier, the move goes on; if it starts
+    /// again in time, it stays.
+    ///
+    /// A member that finds itself removed finishes its requests and exits with 1. It joins again at
+    /// its next start, also if the listed members have bootstrapped a new cluster with `durability:
+    /// memory`.
     pub(crate) remove_after: Millis<SECOND, DAY, MINUTE>,
 }
 
@@ -199,6 +225,11 @@ pub(crate) enum RawPlaintext {
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawMember {
     /// Address at which peers reach this member, as `HOST:PORT`. Required.
+    ///
+    /// A change takes effect at a member's next start. If a peer does not respond at this address,
+    /// a member tries the addresses that the peer has announced or connected from, and `tollgate
+    /// status` warns. If all members start at new addresses at once, they wait until DNS has one of
+    /// them.
     pub(crate) address: String,
     /// This member's failure domain. Default: `cluster.zone`.
     #[serde(default)]
