@@ -34,6 +34,7 @@ spec:
                   - generic_key: {descriptor_key: sent, descriptor_value: "%COMMON_DURATION(DS_RX_BEG:US_TX_BEG)%", default_value: "-"}
                   - generic_key: {descriptor_key: flags, descriptor_value: "%RESPONSE_FLAGS%", default_value: "-"}
                   - generic_key: {descriptor_key: details, descriptor_value: "%RESPONSE_CODE_DETAILS%", default_value: "-"}
+                  - generic_key: {descriptor_key: ext_authz, descriptor_value: "%DYNAMIC_METADATA(envoy.filters.http.ext_authz:decision_id)%", default_value: "-"}
     - type: type.googleapis.com/envoy.config.listener.v3.Listener
       name: tollgate-example/example/http
       operation:
