@@ -1,5 +1,5 @@
-//! Finds the commit that `tollgate version` prints. No crate depends on this package, so a new
-//! commit rebuilds nothing else.
+//! Finds the commit that `tollgate version` prints, and sets a flag of the linker. No crate depends
+//! on this package, so a new commit rebuilds nothing else.
 //!
 //! Git's files are read directly: `cargo install --git` needs no `git`, and Docker gets only refs.
 
@@ -11,6 +11,10 @@ use std::{env, fs};
 const ARCHIVED: &str = "$Format:%H$";
 
 fn main() {
+    // Full RELRO, although `.cargo/config.toml` compiles for partial.
+    if env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "linux") {
+        println!("cargo::rustc-link-arg-bins=-Wl,-z,now");
+    }
     println!("cargo::rerun-if-env-changed=TOLLGATE_COMMIT");
     let given = env::var("TOLLGATE_COMMIT").ok().filter(|commit| !commit.is_empty());
     if given.as_deref().is_some_and(|commit| !is_hash(commit)) {

@@ -10,8 +10,11 @@ use super::tree::Tree;
 const CARGO_CONFIG: &str = ".cargo/config.toml";
 
 /// The starts of the settings allowed there, without whitespace. The installed binary needs none.
-const SETTINGS: [&str; 3] =
-    [r#"rustflags=["--cfg","tokio_unstable"]"#, "MALLOC_CONF=", "CFLAGS=\"-DZSTD_EXCLUDE_"];
+const SETTINGS: [&str; 3] = [
+    r#"rustflags=["--cfg","tokio_unstable","-Crelro-level=partial"]"#,
+    "MALLOC_CONF=",
+    "CFLAGS=\"-DZSTD_EXCLUDE_",
+];
 
 /// Code that is not part of the installed binary.
 const NOT_INSTALLED: [&str; 5] = ["benches/", "fuzz/", "raft/src/sim/", "tests/", "xtask/"];
@@ -87,8 +90,8 @@ mod tests {
 
     #[test]
     fn cargo_build_settings_are_rejected() {
-        let valid =
-            "[build]\nrustflags = [\"--cfg\", \"tokio_unstable\"] # why\n[alias]\na = \"b\"\n";
+        let valid = "[build]\nrustflags = [\"--cfg\", \"tokio_unstable\", \"-Crelro-level=partial\"] # why\n\
+             [alias]\na = \"b\"\n";
         assert!(lines(CARGO_CONFIG, valid).is_empty());
         assert_eq!(lines(CARGO_CONFIG, &valid.replace("tokio_unstable", "other")), [2]);
         assert_eq!(lines(CARGO_CONFIG, "[env]\nCFLAGS = \"-O1\"\n"), [2]);
