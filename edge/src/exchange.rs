@@ -36,6 +36,7 @@ use crate::headers::request_id::{IdGenerator, REQUEST_ID, is_valid_id};
 use crate::headers::{add_absent, hop_by_hop, rate_limit};
 use crate::http2_request::validate_headers;
 use crate::meter::Meter;
+use crate::parking::WarmSlots;
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, check_method, routing_host};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
@@ -63,6 +64,7 @@ pub struct Edge<D> {
     pub(crate) observer: Rc<dyn RequestObserver>,
     pub(crate) watches: WatchList,
     pub(crate) is_rechecking: Cell<bool>,
+    pub(crate) warm: WarmSlots,
 }
 
 /// The owned parts of a request, consumed in handling it.
@@ -111,6 +113,7 @@ impl<D: Decide> Edge<D> {
             observer,
             watches: WatchList::default(),
             is_rechecking: Cell::new(false),
+            warm: WarmSlots::default(),
         }
     }
 

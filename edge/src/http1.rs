@@ -2,14 +2,13 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::pin::Pin;
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Request, Version};
 use hyper::body::Incoming;
-use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -21,10 +20,8 @@ use crate::client_body::ClientBody;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
-use crate::framing::{FramingState, HEADERS_MAX, ReadTimer, Recipient, ValidatingStream};
-
-/// Hyper's buffer space for the bytes after a head.
-const BUFFER_BYTES: usize = 32 * 1024;
+use crate::framing::{FramingState, ReadTimer, Recipient, ValidatingStream};
+use crate::parking::ParkingConnection;
 
 /// How long an idle HTTP/1 connection stays open during a drain.
 pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
@@ -42,7 +39,7 @@ pub(crate) fn serve<D: Decide>(
     let head_bytes_max = conn.head_bytes_max;
     let stream = ValidatingStream::new(stream, Arc::clone(&framing), timer, head_bytes_max);
     let (conn, pending) = (Rc::clone(conn), Rc::new(PendingResponse::default()));
-    let tracker = Rc::clone(&pending);
+    let (tracker, state, slots) = (Rc::clone(&pending), Arc::clone(&framing), edge.warm.clone());
     let service = service_fn(move |request: Request<Incoming>| {
         let (edge, conn, active) = (Rc::clone(&edge), Rc::clone(&conn), framing.begin());
         let tracker = Rc::clone(&tracker);
@@ -62,19 +59,16 @@ pub(crate) fn serve<D: Decide>(
             Ok::<_, Infallible>(response)
         })
     });
-    let mut connection = Builder::new()
-        .max_headers(HEADERS_MAX)
-        .max_buf_size(head_bytes_max + BUFFER_BYTES)
-        .serve_connection(TokioIo::new(stream), service)
-        .with_upgrades();
+    let mut connection =
+        ParkingConnection::new(TokioIo::new(stream), service, state, head_bytes_max, slots);
     async move {
         tokio::select! {
             biased;
-            result = &mut connection => return result,
+            result = poll_fn(|cx| connection.poll(cx)) => return result,
             () = pending.ready_to_close(draining) => {}
         }
-        Pin::new(&mut connection).graceful_shutdown();
-        (&mut connection).await
+        connection.graceful_shutdown();
+        poll_fn(|cx| connection.poll(cx)).await
     }
 }
 

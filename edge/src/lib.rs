@@ -50,6 +50,7 @@ mod mirror;
 mod offline;
 mod origin;
 mod parameter_name;
+mod parking;
 mod preflight;
 mod prompt_reader;
 mod protocol;

@@ -231,8 +231,9 @@ impl<S> ValidatingStream<S> {
         match self.state {
             State::Head if !self.buffer.is_empty() => Some(Phase::Head),
             State::Head if self.shared.is_idle() => Some(Phase::Idle),
+            State::Head => Some(Phase::Response),
             State::Length(_) | State::Chunks(_) => Some(Phase::Body),
-            State::Head | State::Tunnel | State::End => None,
+            State::Tunnel | State::End => None,
         }
     }
 
@@ -285,6 +286,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ValidatingStream<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let before = out.filled().len();
+        this.shared.note_io(false);
         loop {
             if matches!(this.state, State::Head) && this.shared.is_tunnel() {
                 this.state = State::Tunnel;
@@ -312,6 +314,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ValidatingStream<S> {
             }
             let phase = this.phase();
             if !this.timer.is_expired(cx, phase) {
+                this.shared.note_io(phase == Some(Phase::Idle));
                 return Poll::Pending;
             }
             match phase {
@@ -332,6 +335,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.shared.note_io(false);
         Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
     }
 
@@ -340,6 +344,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
         cx: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.shared.note_io(false);
         Pin::new(&mut self.get_mut().stream).poll_write_vectored(cx, parts)
     }
 
@@ -348,11 +353,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
+        let this = self.get_mut();
+        ready!(Pin::new(&mut this.stream).poll_flush(cx))?;
+        this.shared.note_flush();
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
+        this.shared.note_io(false);
         if !this.is_shut {
             ready!(Pin::new(&mut this.stream).poll_shutdown(cx))?;
             this.is_shut = true;

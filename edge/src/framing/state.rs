@@ -20,6 +20,10 @@ pub(crate) struct FramingState {
     /// The one request that was refused, after which there is none.
     refused: OnceLock<Refusal>,
     is_tunnel: AtomicBool,
+    /// Whether hyper's last step was a read that waits for the next request.
+    is_waiting: AtomicBool,
+    /// Whether it has then flushed all that it wrote.
+    is_at_rest: AtomicBool,
     handle: Connection,
 }
 
@@ -57,7 +61,26 @@ impl FramingState {
         let _ = self.refused.set(Refusal { number, refused, head });
     }
 
-    pub(super) fn is_idle(&self) -> bool {
+    /// Notes a read or write of hyper's; `is_waiting` if it found no byte of the next request.
+    pub(super) fn note_io(&self, is_waiting: bool) {
+        self.is_waiting.store(is_waiting, Relaxed);
+        self.is_at_rest.store(false, Relaxed);
+    }
+
+    pub(super) fn note_flush(&self) {
+        self.is_at_rest.store(self.is_waiting.load(Relaxed), Relaxed);
+    }
+
+    /// Whether hyper has read and written whole messages only, and keeps the connection open.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.is_at_rest.load(Relaxed)
+    }
+
+    pub(crate) fn requests(&self) -> u64 {
+        self.started.load(Relaxed)
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
         self.active.load(Relaxed) == 0
     }
 

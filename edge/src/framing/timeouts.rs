@@ -33,6 +33,8 @@ pub(crate) enum Phase {
     Head,
     Idle,
     Body,
+    /// Never expires. The timer keeps ticking, because hyper may not read again after the response.
+    Response,
     /// The client is to read its response and close.
     Linger,
 }
@@ -80,6 +82,7 @@ impl ReadTimer {
             Phase::Head => head,
             Phase::Idle => idle,
             Phase::Body => body,
+            Phase::Response => u32::MAX,
             // The next tick may be imminent.
             Phase::Linger => 1,
         };

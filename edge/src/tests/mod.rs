@@ -13,6 +13,7 @@ mod h2;
 mod heads;
 mod http10;
 mod https_redirect;
+mod parking;
 mod paths;
 mod preflights;
 mod protocols;
