@@ -14,13 +14,14 @@ use crate::client_body::ClientBody;
 use crate::decide::{AdmissionState, Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
+use crate::grpc::is_grpc;
 use crate::headers::HeaderLines;
 use crate::meter::Meter;
 use crate::route_table::{Action, Admission};
 use crate::routing::RoutedRequest;
 use crate::upstream::Upload;
 
-/// The longest body that is read ahead.
+/// How much of a body is read ahead.
 const BODY_BYTES_MAX: u64 = 1 << 20;
 
 /// A decision that takes longer is probably waiting for a slot. Most denials come sooner, so their
@@ -32,6 +33,7 @@ struct WaitingBody<'a> {
     unread: &'a mut Option<ClientBody>,
     upload: &'a mut Option<Upload>,
     edited: &'a mut Option<Upload>,
+    is_grpc: bool,
 }
 
 impl<D: Decide> Edge<D> {
@@ -99,7 +101,12 @@ impl<D: Decide> Edge<D> {
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<EdgeVerdict, EdgeError> {
         let Exchange { conn, snapshot, record, upload, unread, .. } = exchange;
-        let body = WaitingBody { unread, upload, edited: &mut parts.edited };
+        let body = WaitingBody {
+            unread,
+            upload,
+            edited: &mut parts.edited,
+            is_grpc: is_grpc(&parts.headers),
+        };
         let failure = async {
             tokio::time::sleep(READ_AHEAD_DELAY).await;
             self.read_ahead(ctx, body, conn.body_timeout).await
@@ -122,7 +129,12 @@ impl<D: Decide> Edge<D> {
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
         let Exchange { conn, upload, unread, .. } = exchange;
-        let body = WaitingBody { unread, upload, edited: &mut parts.edited };
+        let body = WaitingBody {
+            unread,
+            upload,
+            edited: &mut parts.edited,
+            is_grpc: is_grpc(&parts.headers),
+        };
         tokio::select! {
             biased;
             is_due = conn.draining.delay(delay, conn.drain_timeout) => {
@@ -141,13 +153,22 @@ impl<D: Decide> Edge<D> {
         body_timeout: Option<Duration>,
     ) -> EdgeError {
         let length = body.unread.as_ref().and_then(|body| body.size_hint().exact());
-        let length = length.filter(|length| (1..=BODY_BYTES_MAX).contains(length));
-        let permit = length.and_then(|length| self.admission.buffers.reserve(length as usize).ok());
-        let is_used = ctx.route.action.body_bytes_max().is_some();
-        if let Some(unread) = body.unread.take_if(|_| permit.is_some() && is_used) {
-            let upload = Upload::new(unread, BODY_BYTES_MAX, &self.clock, body_timeout);
+        // HTTP/2 shows a departure at once, and gRPC has a bound for each message instead.
+        let hides_departure = matches!(body.unread, Some(ClientBody::Http1(_))) && !body.is_grpc;
+        let max = ctx.route.action.body_bytes_max().and_then(|of_route| match length {
+            Some(0) => None,
+            Some(..=BODY_BYTES_MAX) => Some(BODY_BYTES_MAX),
+            _ => hides_departure.then_some(of_route),
+        });
+        let mut permit = self.admission.buffers.permit();
+        if let Some(max) = max
+            && let Some(unread) = body.unread.take()
+        {
+            let upload = Upload::new(unread, max, &self.clock, body_timeout);
             *body.upload = Some(upload.clone());
-            if let Err(failed) = body.edited.insert(upload).read_ahead().await {
+            let has_room =
+                |held| held <= BODY_BYTES_MAX && permit.resize(held as usize + 1).is_ok();
+            if let Err(failed) = body.edited.insert(upload).read_ahead(has_room).await {
                 return failed.into();
             }
         }

@@ -192,7 +192,7 @@ impl<D: Decide> Edge<D> {
         max: u64,
     ) -> Result<BufferedBody, EdgeError> {
         let Some(read) = read else { return self.read_upload(&self.buffers, exchange, max).await };
-        Ok(self.buffers.read(&mut read.body(), max, READ_TIMEOUT).await?)
+        read_whole(&self.buffers, &read, max).await
     }
 
     /// Reads the whole request body from the client into `buffers`.
@@ -206,13 +206,7 @@ impl<D: Decide> Edge<D> {
         let upload =
             exchange.unread.take().map(|body| Upload::new(body, max, &self.clock, body_timeout));
         let upload = &*exchange.upload.insert(upload.unwrap_or_else(Upload::empty));
-        buffers.read(&mut upload.body(), max, READ_TIMEOUT).await.map_err(|error| {
-            match upload.error() {
-                Some(failed) => failed.into(),
-                None if error == BufferError::Timeout => EdgeError::framing(codes::REQUEST_TIMEOUT),
-                None => error.into(),
-            }
-        })
+        read_whole(buffers, upload, max).await
     }
 
     async fn transform_response(
@@ -280,6 +274,21 @@ impl<D: Decide> Edge<D> {
         }
         Ok(ResponseBody::local(Response::from_parts(head, text.into())))
     }
+}
+
+/// Reads a request's body; a failure of the client's takes precedence.
+async fn read_whole(
+    buffers: &BufferBudget,
+    upload: &Upload,
+    max: u64,
+) -> Result<BufferedBody, EdgeError> {
+    buffers.read(&mut upload.body(), max, READ_TIMEOUT).await.map_err(|error| {
+        match upload.error() {
+            Some(failed) => failed.into(),
+            None if error == BufferError::Timeout => EdgeError::framing(codes::REQUEST_TIMEOUT),
+            None => error.into(),
+        }
+    })
 }
 
 /// Corrects the headers of a response whose body the edge replaces.

@@ -60,7 +60,7 @@ pub enum BufferError {
 }
 
 impl BufferBudget {
-    fn permit(&self) -> BufferPermit {
+    pub(crate) fn permit(&self) -> BufferPermit {
         BufferPermit { held: Arc::clone(&self.0), bytes: 0 }
     }
 
@@ -110,7 +110,7 @@ impl BufferBudget {
 }
 
 impl BufferPermit {
-    fn resize(&mut self, bytes: usize) -> Result<(), BufferError> {
+    pub(crate) fn resize(&mut self, bytes: usize) -> Result<(), BufferError> {
         let more = bytes.saturating_sub(self.bytes);
         if more > 0 && self.held.load(Relaxed).saturating_add(more) > HELD_MAX {
             return Err(BufferError::Full);

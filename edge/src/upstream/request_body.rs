@@ -38,8 +38,6 @@ struct Source {
     /// The data received so far, unless it exceeded the bound.
     buffer: Vec<Bytes>,
     is_replayable: bool,
-    /// Whether `buffer` keeps all of the body, because it is read ahead.
-    keeps_all: bool,
     /// Bytes that `buffer` keeps for a mirror, if that is more than retries need.
     kept_max: u64,
     /// Whether the last of it was handed to a connection.
@@ -183,12 +181,18 @@ impl Upload {
         ReplayBody { upload: self.clone(), next: 0 }
     }
 
-    /// Buffers the body before its first attempt, which may begin at any time.
-    pub(crate) async fn read_ahead(&self) -> Result<(), UpstreamError> {
+    /// Buffers the body before its first attempt, which may begin at any time. Stops early once
+    /// `has_room` refuses to go beyond the bytes received.
+    pub(crate) async fn read_ahead(
+        &self,
+        mut has_room: impl FnMut(u64) -> bool,
+    ) -> Result<(), UpstreamError> {
         let Some(source) = &self.0 else { return Ok(()) };
-        source.borrow_mut().keeps_all = true;
         let mut next = 0;
-        while let Some(Ok(_)) = poll_fn(|cx| source.borrow_mut().poll(cx, &mut next)).await {}
+        while has_room(self.received())
+            && let Some(Ok(_)) = poll_fn(|cx| source.borrow_mut().poll(cx, &mut next, true)).await
+        {
+        }
         self.error().map_or(Ok(()), Err)
     }
 
@@ -257,7 +261,6 @@ impl Source {
             received: 0,
             buffer,
             is_replayable: true,
-            keeps_all: false,
             kept_max: 0,
             is_sent: false,
             error: None,
@@ -268,10 +271,12 @@ impl Source {
         }
     }
 
+    /// Data that `is_read_ahead` is always kept, because no attempt has had it.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
         next: &mut usize,
+        is_read_ahead: bool,
     ) -> Poll<Option<Result<Bytes, UploadError>>> {
         if let Some(data) = self.buffer.get(*next) {
             *next += 1;
@@ -297,7 +302,7 @@ impl Source {
         if let Err(error) = self.limit.check(&data, self.received) {
             return self.fail(error);
         }
-        self.is_replayable &= self.keeps_all || self.received <= REPLAY_BYTES_MAX as u64;
+        self.is_replayable &= is_read_ahead || self.received <= REPLAY_BYTES_MAX as u64;
         if self.is_replayable || self.received <= self.kept_max {
             self.buffer.push(data.clone());
             *next += 1;
@@ -356,7 +361,7 @@ impl Body for ReplayBody {
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<UploadError> {
         let Self { upload, next } = self.get_mut();
         let Some(source) = &upload.0 else { return Poll::Ready(None) };
-        let polled = source.borrow_mut().poll(cx, next);
+        let polled = source.borrow_mut().poll(cx, next, false);
         polled.map(|data| data.map(|data| data.map(Frame::data)))
     }
 

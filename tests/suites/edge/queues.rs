@@ -105,15 +105,22 @@ async fn shutdown_responds_to_waiting_requests() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn client_that_leaves_is_dropped() -> anyhow::Result<()> {
+    // More than the edge reads together with the head.
+    let data = "x".repeat(100_000);
+    leave_queue(&format!("content-length: 100000\r\n\r\n{data}")).await?;
+    leave_queue(&format!("content-length: 2000000\r\n\r\n{data}")).await?;
+    leave_queue(&format!("transfer-encoding: chunked\r\n\r\n186a0\r\n{data}\r\n0\r\n\r\n")).await
+}
+
+/// Queues a request whose head ends with `rest`, and disconnects.
+async fn leave_queue(rest: &str) -> anyhow::Result<()> {
     let upstream = Upstream::start().await?;
     let node = Tollgate::builder().sections(&sections("{rate: 1/min, wait: 1m}", &upstream));
     let node = node.edge("access_log: access.log").start().await?;
     let edge = node.edge_addr()?;
     ensure!(http::get(edge, "/", &[]).await?.status == 200);
     let mut waiting = TcpStream::connect(edge).await?;
-    // More than the edge reads together with the head.
-    let head = "POST /waits HTTP/1.1\r\nhost: shop\r\ncontent-length: 100000\r\n\r\n";
-    waiting.write_all(&[head.as_bytes(), &[b'x'; 100_000]].concat()).await?;
+    waiting.write_all(format!("POST /waits HTTP/1.1\r\nhost: shop\r\n{rest}").as_bytes()).await?;
     wait_full(&node).await?;
     ensure!(http::get(edge, "/", &[]).await?.status == 429);
     drop(waiting);
