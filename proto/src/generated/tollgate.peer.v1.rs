@@ -904,6 +904,10 @@ pub struct PingResponse {
     /// Absent from versions that always spread them.
     #[prost(bool, optional, tag = "24")]
     pub has_room: ::core::option::Option<bool>,
+    /// The index of the last entry of group 0 that this node has applied. Absent from earlier
+    /// versions.
+    #[prost(uint64, optional, tag = "25")]
+    pub meta_applied: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Settings {

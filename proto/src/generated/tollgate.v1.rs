@@ -1458,7 +1458,7 @@ pub struct AuthorizeRequest {
     #[prost(string, tag = "14")]
     pub counted: ::prost::alloc::string::String,
     /// The path and the query with a mount's prefix if `path` lacks it, or else without it; `*` if
-    /// the prefix is unknown. docs/from-code.md has the further guards that then apply.
+    /// the prefix is unknown. docs/start/from-code.md has the further guards that then apply.
     #[prost(string, tag = "15")]
     pub other_path: ::prost::alloc::string::String,
 }
@@ -1678,7 +1678,7 @@ impl AuthorizeVerdict {
         }
     }
 }
-/// How a request ended. docs/costs.md has the charge for each.
+/// How a request ended. docs/concepts/billing.md#costs-from-the-response has the charge for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RequestEnd {

@@ -71,7 +71,10 @@ impl PeerHandler for NodeHandler {
     #[inline]
     fn hello(&self, request: message::HelloRequest) -> message::HelloResponse {
         let local = self.0.local();
-        self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
+        // A node also calls its own address, and may become a new incarnation meanwhile.
+        if self.0.state.lock().former_id != Some(request.id) {
+            self.0.conflicts.observe(&local, &request, self.0.clock.monotonic());
+        }
         self.0.observe_claim(&request);
         let running = self.0.running();
         let inheritance = self.0.state.lock().inherited.clone().filter(|_| running.is_none());

@@ -76,9 +76,21 @@ pub(super) struct NodeInner {
 
 pub(super) struct NodeState {
     pub(super) id: NodeId,
+    /// This process's previous incarnation, whose calls may still arrive.
+    pub(super) former_id: Option<NodeId>,
     pub(super) running: Option<Arc<RunningGroups>>,
     /// State inherited from an earlier cluster.
     pub(super) inherited: Option<Arc<InheritedState>>,
+}
+
+impl NodeState {
+    pub(super) const fn new(id: NodeId) -> Self {
+        Self { id, former_id: None, running: None, inherited: None }
+    }
+
+    pub(super) const fn replace_id(&mut self, id: NodeId) {
+        self.former_id = Some(std::mem::replace(&mut self.id, id));
+    }
 }
 
 /// The initial state of a member's group 0.
@@ -241,7 +253,7 @@ impl NodeInner {
         let _guard = self.membership_lock.lock().await;
         let mut state = self.state.lock();
         if state.running.is_none() {
-            state.id = new_id(&self.random).map_err(|error| error.to_string())?;
+            state.replace_id(new_id(&self.random).map_err(|error| error.to_string())?);
         }
         Ok(())
     }
@@ -256,7 +268,7 @@ impl NodeInner {
         self.keep_logs(running).await?;
         let mut state = self.state.lock();
         state.running = None;
-        state.id = id;
+        state.replace_id(id);
         Ok(())
     }
 }

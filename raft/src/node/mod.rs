@@ -181,7 +181,7 @@ impl Cluster {
             forward_handler: OnceLock::new(),
             inspect_handler: OnceLock::new(),
             on_admitted: OnceLock::new(),
-            state: Mutex::new(NodeState { id, running: None, inherited: None }),
+            state: Mutex::new(NodeState::new(id)),
             previous: Mutex::default(),
             recovery: Mutex::default(),
             membership_lock: tokio::sync::Mutex::default(),

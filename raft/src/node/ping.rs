@@ -254,6 +254,7 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
         conflict: node.fence.conflict().unwrap_or_default(),
         is_time_guessed: running.time_guess.is_set(),
         accepts_links: running.is_open(),
+        meta_applied: Some(meta_applied(&running)),
         is_ready,
         is_draining,
         knows_leaders: running
@@ -263,6 +264,11 @@ pub(super) fn report(node: &NodeInner) -> PingResponse {
         majority_round_trip: saturating_nanos(majority_round_trip(node, &running)),
         ..report
     }
+}
+
+/// The index of the last entry of group 0 that this node has applied.
+pub(super) fn meta_applied(running: &RunningGroups) -> u64 {
+    running.meta.machine().applied().map_or(0, |id| id.index)
 }
 
 /// How long a commit takes on the network if this node leads; zero if it reaches no majority.

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
+use super::ping::{meta_applied, ping};
 use crate::group::{Committed, ProposeError};
 use crate::meta::{
     LEVEL_OF_RECORDS, META_GROUP, MetaState, Precondition, RecordWrite, WriteRejection,
@@ -23,6 +25,12 @@ const APPLY_WAITS: usize = 5;
 
 /// Retry interval while there is no leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Longest wait for the other members to apply a write, on a fast network.
+const SPREAD_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The pause before a member is asked again whether it has applied a write.
+const SPREAD_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Why writes were not made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -109,6 +117,25 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
     }
     let revision = parse_write_reply(&reply)?;
     is_applied.then_some(revision).ok_or_else(in_doubt)
+}
+
+/// Waits briefly until the members that respond have applied what this node has. Otherwise a new
+/// API key that is used at once could reach a member that does not know it yet.
+pub(super) async fn spread(node: &NodeInner) {
+    let Some(running) = node.running().filter(|_| !node.is_single()) else { return };
+    let (index, spec) = (meta_applied(&running), running.membership.spec());
+    let others = spec.members().iter().filter(|other| other.id != running.id);
+    let waits = others.map(async |other| {
+        let peer = node.peers.member(&other.member);
+        while !peer.is_silent()
+            && let Ok(Some(report)) = ping(node, &other.member.name, &peer.connections()).await
+            && report.meta_applied.is_some_and(|applied| applied < index)
+        {
+            tokio::time::sleep(SPREAD_INTERVAL).await;
+        }
+    });
+    let _ =
+        tokio::time::timeout(running.meta.timing.timeout(SPREAD_TIMEOUT), join_all(waits)).await;
 }
 
 /// Waits until this node has every write that any member has acknowledged; false if it cannot know.

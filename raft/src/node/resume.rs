@@ -87,7 +87,7 @@ impl NodeInner {
         let running = RunningGroups::start(self, id, spec, None, opened).await?;
         load_log_positions(files, &running);
         let mut state = self.state.lock();
-        state.id = id;
+        state.replace_id(id);
         state.running = Some(Arc::clone(&running));
         Ok(Ok(running))
     }

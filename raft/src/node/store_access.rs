@@ -52,6 +52,13 @@ impl Cluster {
         self.on_runtime(async move { record_writes::catch_up(&node).await }).await == Some(true)
     }
 
+    /// Waits briefly until the members that respond have this node's records. May be called on any
+    /// runtime.
+    pub async fn spread_records(&self) {
+        let node = Arc::clone(&self.inner);
+        self.on_runtime(async move { record_writes::spread(&node).await }).await;
+    }
+
     /// Reads a part of a counter group from another member, whose replica has at least the entry
     /// `index`. May be called on any runtime.
     ///

@@ -114,7 +114,11 @@ impl RecordStore for Cluster {
     }
 
     fn write(&self, writes: Vec<RecordWrite>) -> BoxFuture<'_, Result<u64, WriteError>> {
-        Box::pin(Self::write(self, writes))
+        Box::pin(async {
+            let revision = Self::write(self, writes).await?;
+            self.spread_records().await;
+            Ok(revision)
+        })
     }
 }
 

@@ -1,4 +1,5 @@
-//! The last uses of API keys across restarts and upgrades, and keys that need an address.
+//! The first use of an API key, its last uses across restarts and upgrades, and keys that need an
+//! address.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,12 +7,14 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tollgate_tests::agent::Agent;
-use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::http;
+use tollgate_tests::network::LinkState;
 use tollgate_tests::process::Signal;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
+use super::api_keys::explained_status;
 use super::blocks::Door;
 use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
@@ -36,6 +39,29 @@ async fn wait_verdict(at: SocketAddr, created: &Value, verdict: &str) -> anyhow:
 
 fn id(created: &Value) -> anyhow::Result<&str> {
     created["issued"]["id"].as_str().context("no ID")
+}
+
+/// The wait for other members is short, so a busy machine may need several keys.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_key_works_on_a_distant_member() -> anyhow::Result<()> {
+    let options = ClusterOptions { limits: LIMITS, sections: SECTIONS, ..Default::default() };
+    let cluster =
+        Cluster::start_with_options(ClusterOptions { has_links: true, ..options }).await?;
+    for from in ["a", "b"] {
+        cluster.links()?.set(from, "c", LinkState::Slow(Duration::from_millis(60)));
+    }
+    wait::until("a key that works at once", TIMEOUT, async || {
+        let status =
+            cluster.run_json("a", &["keys", "create", "--client", "acme"]).and_then(|it| {
+                explained_status(&cluster.nodes()[2], "/", it["key"].as_str().context("no key")?)
+            });
+        if matches!(status, Ok(200)) {
+            Probe::Ready(())
+        } else {
+            Probe::NotYet(format!("{status:?}"))
+        }
+    })
+    .await
 }
 
 #[tokio::test]
