@@ -41,7 +41,7 @@ declare_errors! {
         /// keep more than 384 bytes of the request until the response.
         INVALID_COST = 400 "invalid_cost",
         /// A limit counts by an expression that failed, or a rule cannot read the body or one of
-        /// its members. See `docs/bodies.md#unreadable-bodies`.
+        /// its members. See `docs/reference/keys.md#unreadable-bodies`.
         INVALID_VALUE = 400 "invalid_value",
         /// The request lacks a value that a limit with `on_missing: deny` counts by.
         MISSING_VALUE = 400 "missing_value",
@@ -57,8 +57,8 @@ declare_errors! {
         /// `normalize_path` and `merge_slashes`.
         NOT_CANONICAL = 400 "not_canonical",
         /// An upstream may take the request for another route, whose limits or edits cannot be
-        /// added, or for one that does not exist. See `docs/routes.md#other-spellings`, and
-        /// `docs/from-code.md#mounts-and-rewrites`.
+        /// added, or for one that does not exist. See `docs/concepts/routes.md#other-spellings`,
+        /// and `docs/reference/clients.md#mounts-and-rewrites`.
         AMBIGUOUS_ROUTE = 400 "ambiguous_route",
         /// With `authorization.form_methods`, a form was not read, and its path does not allow the
         /// caller every method.
@@ -217,8 +217,8 @@ declare_errors! {
         /// names Tollgate nodes.
         UNREADABLE_RESPONSE = 503 "unreadable",
         /// The route has a concurrency limit or a cost from the response, but the proxy does not
-        /// report when a request ends. Use Tollgate's edge, Envoy as in `docs/ext-proc.md`, or
-        /// `Authorize` with `can_hold`.
+        /// report when a request ends. Use Tollgate's edge, Envoy as in
+        /// `docs/guides/envoy.md#ext_proc`, or `Authorize` with `can_hold`.
         END_NOT_REPORTED = 503 "end_not_reported",
         /// The process will exit before a queued request of Envoy is due. Retry the request.
         SHUTTING_DOWN = 503 "shutting_down",

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::jwk::Jwk;
-use super::key::{Key, Thumbprint};
+use super::key::Key;
 use super::material::{KeyError, KeyMaterial, KeyType};
 use super::pem;
 use crate::Algorithm;
@@ -175,7 +175,8 @@ impl KeySet {
     }
 
     /// Whether the set has this key under any name; its signatures are valid while it does.
-    pub fn has_thumbprint(&self, thumbprint: &Thumbprint) -> bool {
+    #[cfg(test)]
+    pub(super) fn has_thumbprint(&self, thumbprint: &super::key::Thumbprint) -> bool {
         self.keys.iter().any(|key| key.thumbprint() == thumbprint)
     }
 

@@ -135,7 +135,8 @@ impl ResponseCost {
         Some(Self { expression, usage, is_estimated_from_request: false })
     }
 
-    /// The hits that a request is charged: the table "The charge" of `docs/costs.md`.
+    /// The hits that a request is charged: the table "The charge" of
+    /// `docs/concepts/billing.md#costs-from-the-response`.
     pub fn settle(&self, estimate: &Estimate, response: &ResponseSummary) -> (u64, CostBasis) {
         match &self.usage {
             _ if !response.reached_upstream => (0, CostBasis::NotSent),

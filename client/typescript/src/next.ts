@@ -92,12 +92,14 @@ export async function passCounted(
   const unused = layers.filter((at) => !at.hasWorked);
   const tickets = unused.flatMap((at) => refundTickets.get(at.admission) ?? []);
   const [key, counted] = [await keyOf(tollgate), countedBy(tollgate, layers)];
-  if (!key || !counted) return;
+  const rewrite = headers.get(REWRITE);
+  // Another host runs no route of this application, and must not get its refund tickets.
+  if (!key || !counted || (rewrite && !pathsOfRewrite(request, rewrite))) return;
   const text = [Date.now(), counted, ...tickets].join(" ");
   const { url, nextUrl: { basePath: base = "", locale } = {} } = request;
   const plain = plainPath(request, new URL(url).pathname.slice(base.length));
   // Which of these the route sees depends on its runtime and its host.
-  const targets = [url, headers.get(REWRITE) ?? url, base + plain];
+  const targets = [url, rewrite ?? url, base + plain];
   if (locale) targets.push(`${base}/${locale}${plain}`);
   const paths = new Set(targets.map((target) => canonicalPath(parseTarget(target).pathname)));
   const sign = async (path: string) =>

@@ -136,6 +136,18 @@ test("a route knows its middleware's path in any form", async (t) => {
   }
 });
 
+test("another host gets no refund tickets", async (t) => {
+  for (const [target, isPassed] of [
+    ["http://shop/b", true],
+    ["http://other/b", false],
+  ]) {
+    const { tollgate } = await setup(t, { authorize: billed });
+    const rewrite = () => new Response(null, { headers: { "x-middleware-rewrite": target } });
+    const { headers } = await protect(tollgate, "api", rewrite)(nextRequest("/a"));
+    assert.equal(headers.has("x-middleware-request-x-tollgate-counted"), isPassed, target);
+  }
+});
+
 test("middleware judges the target of its rewrite", async (t) => {
   for (const [target, status, judged, refunded] of [
     [

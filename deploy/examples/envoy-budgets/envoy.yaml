@@ -1,6 +1,6 @@
 # Envoy 1.40 proxies a language model on localhost:3000. Tollgate, on localhost:8081, admits each
 # request and holds its estimated cost. When the request ends, Envoy reports the real cost.
-# Replace PROXY_TOKEN with a token of the role `caller`: see docs/guides/other-proxies.md.
+# Replace PROXY_TOKEN with a token of the role `caller`: see docs/guides/envoy.md.
 #
 # A chat stream has usage only if the client sets `stream_options.include_usage`. Otherwise it is
 # charged its estimate, or one token for each event with text if that costs more.

@@ -1,6 +1,6 @@
 # Envoy 1.40 proxies a service on localhost:3000. Tollgate, on localhost:8081, authorizes each
 # request, and follows it to its end if it holds a slot or an estimate. Only routes that need a body
-# get it. Replace PROXY_TOKEN with a token of the role `caller`: see docs/guides/other-proxies.md.
+# get it. Replace PROXY_TOKEN with a token of the role `caller`: see docs/guides/envoy.md.
 layered_runtime:
   layers:
   - name: static # expands the %…% in the descriptor

@@ -16,7 +16,7 @@ imagePullSecrets: []
 # The content of tollgate.yaml: limits, providers, routes and so on. The chart adds the addresses,
 # members, directories and secrets. Without limits, `include` or rate-limit files, it adds the limit
 # `example`. Edges take only `edge` from `listeners`. With a metered or credit limit, set
-# `anonymous: false` in `listeners.grpc` and `listeners.http`: see docs/kubernetes.md.
+# `anonymous: false` in `listeners.grpc` and `listeners.http`: see docs/operations/kubernetes.md.
 config: {}
 # Further files beside tollgate.yaml, by name: those of `config.include`, rate-limit files, a JWKS.
 files: {}
@@ -29,7 +29,8 @@ checkJob: true
 secret:
   # A Secret with the keys `cluster.secret` and `pepper`. Default: a Job generates one.
   existingSecret: ""
-  # The Secret's key with the cluster's secret, or two keys during a rotation. See docs/kubernetes.md.
+  # The Secret's key with the cluster's secret, or two keys during a rotation. See
+  # docs/operations/kubernetes.md.
   clusterKeys: [cluster.secret]
   # Hashes API keys with the Secret's `pepper`.
   pepper: true
@@ -48,7 +49,7 @@ persistence:
   storageClass: ""
   size: 10Gi
 # A backup or a data directory in the first pod. Runs only that pod, which restores it once. See
-# docs/backup.md.
+# docs/operations/backup.md.
 recoverFrom: ""
 
 # The Service for callers, RELEASE-api.
@@ -56,7 +57,7 @@ service:
   annotations: {}
 
 # There is no CPU limit, because a throttled member misses heartbeats. To size the memory, see
-# docs/operations.md.
+# docs/operations/install.md.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}

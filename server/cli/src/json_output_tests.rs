@@ -329,6 +329,7 @@ fn a_status_has_its_fields() {
         draining: true,
         troubles: vec![text()],
         listeners: vec![listener],
+        peer_certificate: Some(tls()),
         config,
         route_mismatches: vec![mismatch],
         failing_services: Vec::new(),

@@ -109,13 +109,17 @@ fn listener_text(listener: &ListenerView, width: usize, style: &Style) -> String
         Some(max) => format!("{open} of {} connections", human_count(*max as u64)),
         None => counted(open, "connection"),
     };
-    let mut text = format!("  {name:<width$}  {address}  {connections}");
-    let Some(TlsView { not_after, is_expired, refused, acme }) = tls else { return text + "\n" };
+    let tls = tls.as_ref().map_or("\n".into(), |tls| format!(", {}", tls_text(tls, width, style)));
+    format!("  {name:<width$}  {address}  {connections}{tls}")
+}
+
+fn tls_text(tls: &TlsView, width: usize, style: &Style) -> String {
+    let TlsView { not_after, is_expired, refused, acme } = tls;
     let expiry =
         if *is_expired { style.tone(Tone::Bad, "EXPIRED at") } else { "expires".to_owned() };
-    text += &match &**not_after {
-        "" => format!(", TLS, {}\n", style.tone(Tone::Bad, "no certificate yet")),
-        time => format!(", TLS, certificate {expiry} {}\n", sanitize(time)),
+    let mut text = match &**not_after {
+        "" => format!("TLS, {}\n", style.tone(Tone::Bad, "no certificate yet")),
+        time => format!("TLS, certificate {expiry} {}\n", sanitize(time)),
     };
     for line in acme.iter().flat_map(|acme| acme_lines(acme, style)) {
         text.push_str(&format!("  {:width$}  {line}\n", ""));
@@ -251,6 +255,9 @@ fn text(status: &Status, style: &Style) -> String {
     let width = names.max().unwrap_or(0);
     for listener in &status.listeners {
         text.push_str(&listener_text(listener, width, style));
+    }
+    if let Some(tls) = &status.peer_certificate {
+        text.push_str(&format!("  {:width$}  {}", "peer", tls_text(tls, width, style)));
     }
     if config.loaded_at.is_none() && config.failure.is_none() && config.server.is_none() {
         // It waits for its cluster: nothing decides or counts yet.

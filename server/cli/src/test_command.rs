@@ -22,7 +22,7 @@ The tests run in this process, on a clock that they move themselves. They need
 no node, port, secret or upstream. Each test starts with unused counters.
 
 The command exits with 1 if a test fails or none ran, and with 3 if a file is
-invalid. `docs/testing.md` describes the format:
+invalid. `docs/guides/test-a-file.md` describes the format:
 
   - name: the sixth login is denied
     steps:

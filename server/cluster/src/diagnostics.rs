@@ -159,7 +159,7 @@ pub(super) fn deadline_warning(status: &ClusterStatus, missed: Duration) -> Opti
         format!(
             "requests with a deadline of {missed:.0?} time out, because a replicated decision \
                  takes at least {needed:.0?} on this node; raise the caller's timeout, or see \
-                 docs/regions.md"
+                 docs/operations/cluster.md#zones-and-regions"
         )
     })
 }

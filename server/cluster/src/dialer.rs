@@ -28,7 +28,8 @@ const TLS_ALERT: u8 = 21;
 
 const ADVICE: &str = "the TLS handshake with a member failed; set `cluster.tls` on all members or \
                       on none, with certificates from the same CA that match the members' \
-                      addresses; for a running cluster, see docs/cluster.md#turn-tls-on";
+                      addresses; for a running cluster, see \
+                      docs/operations/cluster.md#change-the-secret-tls-or-the-ca";
 
 /// Connects to peers, in plaintext or over TLS.
 pub(super) struct PeerDialer {

@@ -29,6 +29,7 @@ use tollgate_config::{Cluster, Config, Ledger, cluster};
 use tollgate_core::command::GroupBounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
+use tollgate_listen::tls::CertStatus;
 use tollgate_raft::network::ClusterSecret;
 use tollgate_raft::node::{AutoJoin, DataOptions, NodeOptions, Recovery, Settings};
 use tollgate_registry::Registry;
@@ -60,6 +61,7 @@ pub struct ClusterHandle {
     ledger: Arc<ReplicatedLedger>,
     name: String,
     reservations_max: usize,
+    certificate: Option<CertStatus>,
 }
 
 impl ClusterHandle {
@@ -88,6 +90,7 @@ impl ClusterHandle {
         telemetry::describe();
         let options = NodeOptions { recover_from, ..options(cluster, name, &own, config)? };
         let peers = PeerTransport::new(listener, cluster, clock)?;
+        let certificate = peers.certificate();
         let (thread, ledger) = ClusterThread::start(
             options,
             peers,
@@ -97,12 +100,17 @@ impl ClusterHandle {
             config.node.worker_count(),
         )?;
         let reservations_max = config.ledger.reservations_max;
-        Ok(Some(Self { thread, ledger, name: name.to_owned(), reservations_max }))
+        Ok(Some(Self { thread, ledger, name: name.to_owned(), reservations_max, certificate }))
     }
 
     /// The secret that the cluster's keys are hashed with.
     pub fn key_secret(&self) -> KeySecret {
         self.ledger.key_secret()
+    }
+
+    /// The status of the certificate that this node shows to its peers, if they use TLS.
+    pub fn certificate(&self) -> Option<CertStatus> {
+        self.certificate.clone()
     }
 
     /// The counters of the cluster.

@@ -8,7 +8,7 @@ use tollgate_testing::markdown::Page;
 use super::METRICS;
 
 const INTRODUCTION: &str = "\
-The admin listener serves these at `GET /metrics`, and [OTLP](../monitoring.md#opentelemetry) \
+The admin listener serves these at `GET /metrics`, and [OTLP](../operations/monitoring.md#opentelemetry) \
 exports them under the same names. A reload keeps their values. A feature's metrics appear once it \
 is in use. The names of envoyproxy/ratelimit appear only on the listener \
 `telemetry.ratelimit_prometheus`.";

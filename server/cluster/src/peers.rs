@@ -18,6 +18,8 @@ use tollgate_listen::tls::{
 use tollgate_raft::network::{AUTH_TIMEOUT, Dial, Incoming, incoming_with};
 use tollgate_runtime::stream::{Peer, Stream};
 
+use tollgate_listen::tls::CertStatus;
+
 use super::LISTENER;
 use super::dialer::PeerDialer;
 use super::lazy_accept::LazyAccept;
@@ -67,6 +69,11 @@ impl PeerTransport {
         let built = TlsAcceptor::tls(LISTENER, tls, Protocol::Cluster, budget, Arc::clone(clock));
         let (acceptor, renewal) = built.context("cluster.tls")?;
         Ok(Self { listener, acceptor, plaintext, renewal: Some(renewal) })
+    }
+
+    /// The status of this node's certificate; `None` for plaintext.
+    pub(super) fn certificate(&self) -> Option<CertStatus> {
+        self.renewal.as_ref().map(CertReloader::status)
     }
 
     /// Returns the dialer and the incoming connections. Certificates are reloaded while the latter

@@ -132,6 +132,8 @@ pub struct Config {
     pub deployment_warnings: Vec<Issue>,
     /// This file or those that it refers to, if they have no content.
     pub empty_files: Vec<EmptyFile>,
+    /// The IDs of the routes with `allow_from: []`.
+    pub empty_allow_lists: Vec<String>,
     /// References without a value. A process must call [`Config::require`] before it serves.
     pub unresolved: Vec<UnresolvedReference>,
     /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.

@@ -65,7 +65,8 @@ impl Issue {
     }
 
     /// The same issue with a hint.
-    pub(crate) fn with_help(self, help: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn with_help(self, help: impl Into<String>) -> Self {
         Self { help: Some(help.into()), ..self }
     }
 

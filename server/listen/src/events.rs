@@ -20,6 +20,9 @@ tollgate_runtime::declare_events! {
         /// A CRL is past its next update, and stays in use. Action: Replace the file in
         /// `tls.client_crl`; no restart is needed.
         pub(crate) TLS_CRL_OVERDUE = WARN "tls_crl_overdue" [listener, next_update],
+        /// A CA in `tls.client_ca` or `cluster.tls.ca` has expired, and its certificates are still
+        /// accepted. Action: Remove it from that file; no restart is needed.
+        pub(crate) TLS_CA_EXPIRED = WARN "tls_ca_expired" [listener, not_after],
         /// The served certificate has expired. Peers that verify it reject it. Action: Replace the
         /// certificate files; no restart is needed.
         pub(crate) TLS_EXPIRED = ERROR "tls_expired" [listener, not_after, days_left],

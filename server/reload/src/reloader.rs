@@ -1,5 +1,6 @@
 //! Re-reads the files and publishes their content, or changes nothing.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -67,6 +68,8 @@ pub(super) struct Reloader {
     awaited: Vec<PathBuf>,
     /// The files that are empty in the active configuration.
     empty_files: Vec<EmptyFile>,
+    /// The IDs of the active routes that allow only some networks.
+    restricted_routes: HashSet<Arc<str>>,
     /// Hash of the active configuration, if certain.
     active: Option<ContentHash>,
     /// The hash and errors of the content last refused.
@@ -114,6 +117,7 @@ impl Reloader {
             referenced: node.config.referenced_files.clone(),
             awaited: Vec::new(),
             empty_files: node.config.empty_files.clone(),
+            restricted_routes: restricted_routes(&node.config),
             active: node.content,
             refused: node.refused.take(),
             node,
@@ -175,6 +179,12 @@ impl Reloader {
         if let Some(emptied) = config.empty_files.iter().find(|it| !self.empty_files.contains(it)) {
             return Err(emptied.issue().into());
         }
+        let mut opened = config.empty_allow_lists.iter();
+        if let Some(id) = opened.find(|id| self.restricted_routes.contains(id.as_str())) {
+            let message = format!("an empty `allow_from` would open route `{id}` to all addresses");
+            let help = "to close the route, set `auth: deny`; to open it, remove `allow_from`";
+            return Err(Issue::with_file(&source.to_string(), message).with_help(help).into());
+        }
         process.admit(config, source)?;
         stranded::refuse(decider, &config.authorization, &source.to_string())
     }
@@ -207,6 +217,7 @@ impl Reloader {
         self.referenced.clone_from(&config.referenced_files);
         self.awaited.clear();
         self.empty_files.clone_from(&config.empty_files);
+        self.restricted_routes = restricted_routes(&config);
         self.active = is_stable.then_some(content);
         self.unstable_reads = 0;
         self.stop_waiting();
@@ -221,6 +232,7 @@ impl Reloader {
             self.refused = None;
             let mut warnings = self.node.process.log_warnings(&config, &warnings, &[]);
             warnings.extend(self.warn_of_restart(&config));
+            self.keep_listener_warnings(&mut warnings);
             self.node.status.set_warnings(warnings);
             let now = self.node.clock.wall();
             self.node.status.report_published(&self.node.publisher, content.hash(), now);
@@ -263,6 +275,17 @@ impl Reloader {
         }
     }
 
+    /// Until a restart, a changed listener is as open as it was at the start.
+    fn keep_listener_warnings(&self, warnings: &mut Vec<String>) {
+        let is_pending = |path: &str| self.warned.iter().any(|key| key.starts_with(path));
+        for issue in &self.node.config.warnings {
+            let is_listed = warnings.iter().any(|line| line.contains(&issue.message));
+            if issue.path.starts_with("listeners.") && is_pending(&issue.path) && !is_listed {
+                warnings.push(issue.to_line());
+            }
+        }
+    }
+
     /// Logs the changed settings that need a restart, and returns a warning for the status.
     fn warn_of_restart(&mut self, new: &Config) -> Option<String> {
         let keys = restart_required::keys(&self.node.config, new);
@@ -282,6 +305,11 @@ impl Reloader {
             )
         })
     }
+}
+
+fn restricted_routes(config: &Config) -> HashSet<Arc<str>> {
+    let rules = config.authorization.routes.iter().map(|(_, rule)| rule);
+    rules.filter(|rule| !rule.allow_from.is_empty()).map(|rule| Arc::clone(&rule.id)).collect()
 }
 
 /// Builds the publisher's update from loaded files, and starts fetching their providers' keys.

@@ -89,6 +89,21 @@ fn the_same_content_replaces_nothing() {
 }
 
 #[test]
+fn emptied_allow_list_is_refused() {
+    let mut fixture = Fixture::new();
+    for (keys, is_refused) in [
+        ("allow_from: []", false),
+        ("allow_from: [10.0.0.0/8]", false),
+        ("allow_from: []", true),
+        ("", false),
+        ("allow_from: []", false),
+    ] {
+        fixture.write("tollgate.yaml", &format!("routes: [{{id: a, auth: none, {keys}}}]"));
+        assert_eq!(fixture.reload().error.is_some(), is_refused, "{keys}");
+    }
+}
+
+#[test]
 fn emptied_files_change_nothing() {
     const CONFIG: &str = "ratelimit_files: [limits]
 providers:
@@ -139,6 +154,16 @@ fn pending_restart_stays_in_the_status() {
     assert!(is_pending("tollgate.yaml", "ratelimit_files: [limits]\nledger: {keys_max: 5000}"));
     assert!(is_pending("limits/a.yaml", BETTER));
     assert!(!is_pending("tollgate.yaml", "ratelimit_files: [limits]"));
+}
+
+#[test]
+fn open_listener_is_reported_until_restart() {
+    let mut fixture = Fixture::new();
+    let open = "listeners: {grpc: {address: '192.0.2.1:8081'}}";
+    fixture.reloader.node.config = Config::parse("a.yaml", open, "".as_ref()).unwrap();
+    fixture.write("tollgate.yaml", "listeners: {grpc: {address: '127.0.0.1:8081'}}");
+    let warnings = &fixture.reload().warnings;
+    assert!(warnings.iter().any(|it| it.contains("192.0.2.1")), "{warnings:?}");
 }
 
 #[test]

@@ -74,7 +74,7 @@ tollgate_runtime::declare_events! {
         pub(crate) SETTLEMENT_INVALID = WARN "settlement_invalid" [error, number],
         /// Envoy did not report why a request ended before its output, so it was charged as if its
         /// client had left. Action: Unless Envoy has stopped, compare its configuration with the
-        /// recipe in `docs/ext-proc.md`.
+        /// recipe in `docs/guides/envoy.md#ext_proc`.
         pub(crate) SETTLEMENT_UNREPORTED = WARN "settlement_unreported" [number],
         /// Events were given up before every webhook had them. Action: Repair the receiver, and read
         /// the missed totals with `tollgate usage --period`.

@@ -150,6 +150,7 @@ fn start_and_serve(
         sources,
         registry,
         cluster: joined.as_ref().map(ClusterHandle::ledger),
+        peer_certificate: joined.as_ref().and_then(ClusterHandle::certificate),
         host: joined.as_mut().and_then(ClusterHandle::take_host),
         role,
         rollouts: RolloutRole::new(&file, member, role),

@@ -62,6 +62,7 @@ pub(super) struct Startup {
     pub(super) registry: Arc<Registry>,
     /// The cluster's counters, where there is one.
     pub(super) cluster: Option<Arc<ReplicatedLedger>>,
+    pub(super) peer_certificate: Option<tls::CertStatus>,
     /// The thread for the first worker of the gRPC listener.
     pub(super) host: Option<Host>,
     pub(super) role: Role,
@@ -120,6 +121,7 @@ pub(super) async fn serve(
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
+    start.peer_certificate.into_iter().for_each(|it| api.listeners().set_peer_certificate(it));
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.first_poll());
     let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;

@@ -1,4 +1,5 @@
-# Each row of the table "The charge" in docs/costs.md, for each kind of cost.
+# Each row of the table "The charge" in docs/concepts/billing.md#costs-from-the-response, for each
+# kind of cost.
 last: true
 config:
   limits:

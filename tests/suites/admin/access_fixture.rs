@@ -89,7 +89,7 @@ const NOBODY: u32 = 65_534;
 /// Has a process of another user carry the bytes of a connection.
 const RELAY: &str = r#"exec 3<>"/dev/tcp/$0/$1" && { cat <&3 & exec cat >&3; }"#;
 
-/// The sections from docs/identity.md; none opens a listener.
+/// The sections from docs/concepts/identity.md; none opens a listener.
 const SECTIONS: &str = "
 limits: {many: {by: [user], limit: 100000, window: 365d}}
 providers: {keys: {api_key: {}}}

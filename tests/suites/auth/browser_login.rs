@@ -1,4 +1,4 @@
-//! oauth2-proxy before the edge, both configured as docs/proxies.md says.
+//! oauth2-proxy before the edge, both configured as docs/guides/other-proxies.md says.
 
 use std::fs;
 use std::process::Command;

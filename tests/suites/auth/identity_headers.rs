@@ -1,5 +1,5 @@
-//! What reaches an upstream behind each proxy, configured as docs/proxies.md says: only
-//! Tollgate sets identity headers, and credentials go no further than configured.
+//! What reaches an upstream behind each proxy, configured as docs/guides/other-proxies.md says:
+//! only Tollgate sets identity headers, and credentials go no further than configured.
 
 use std::net::SocketAddr;
 use std::path::Path;

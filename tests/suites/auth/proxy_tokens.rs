@@ -1,4 +1,4 @@
-//! The recipes of docs/proxies.md, in front of listeners with `anonymous: false`.
+//! The recipes of docs/guides/other-proxies.md, in front of listeners with `anonymous: false`.
 
 use std::fs;
 use std::net::SocketAddr;

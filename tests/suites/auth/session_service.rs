@@ -103,7 +103,7 @@ fn answer(session: Option<&str>, path: Option<&str>, state: &State) -> (String, 
     (status.to_owned(), body.to_owned())
 }
 
-/// What OPA answers with the policy in docs/identity.md.
+/// What OPA answers with the policy in docs/concepts/identity.md.
 fn decide(input: &Value) -> Value {
     let identity = &input["identity"];
     let is_admin = identity["roles"].as_array().is_some_and(|it| it.contains(&json!("admin")));

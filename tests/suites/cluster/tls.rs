@@ -68,6 +68,8 @@ async fn tls_members_share_one_limit() -> anyhow::Result<()> {
     history.expect_shared(300)?;
     ensure!(history.count(Outcome::Allowed) == 300, "{}", history.count(Outcome::Allowed));
     ensure!(history.count(Outcome::Denied) == 300, "{}", history.count(Outcome::Denied));
+    let status = cluster.run_json("a", &["status"])?;
+    ensure!(status["peer_certificate"]["is_expired"] == false, "{status}");
     Ok(())
 }
 

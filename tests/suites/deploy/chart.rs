@@ -236,6 +236,17 @@ fn only_restart_settings_replace_pods() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "`cargo xtask interop` runs it"]
+fn edge_can_store_its_certificate() -> anyhow::Result<()> {
+    let Some(chart) = Chart::or_skip("edge_can_store_its_certificate")? else { return Ok(()) };
+    let objects = chart.render("edge.enabled=true")?;
+    let pod = &find(&objects, "Deployment", &"n-tollgate-edge".into())?["spec"]["template"];
+    let mut mounts = items(&pod["spec"]["containers"][0]["volumeMounts"]);
+    ensure!(mounts.any(|it| it["mountPath"] == "/var/lib/tollgate" && it["readOnly"] != true));
+    Ok(())
+}
+
+#[test]
+#[ignore = "`cargo xtask interop` runs it"]
 fn operator_objects_select_the_services() -> anyhow::Result<()> {
     let Some(chart) = Chart::or_skip("operator_objects_select_the_services")? else {
         return Ok(());

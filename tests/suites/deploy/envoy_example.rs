@@ -1,5 +1,5 @@
-//! The example in `deploy/examples/envoy` does what `docs/proxies.md` says of it: its files as
-//! they stand, with ports that are free.
+//! The example in `deploy/examples/envoy` does what `docs/guides/envoy.md` says of it: its
+//! files as they stand, with ports that are free.
 
 use std::fs;
 use std::net::SocketAddr;

@@ -357,3 +357,15 @@ fn runbook_names_only_existing_metrics() -> anyhow::Result<()> {
     }
     Ok(())
 }
+
+/// Only the first of them runs against Envoy in CI.
+#[test]
+fn ext_proc_recipes_report_the_same_keys() {
+    let keys = |text: &'static str| -> Vec<_> {
+        let values = text.split("descriptor_key: ").skip(1);
+        values.filter_map(|rest| rest.split([',', '\n']).next()).collect()
+    };
+    let envoy = keys(include_str!("../../../deploy/examples/envoy-ext-proc/envoy.yaml"));
+    let gateway = keys(include_str!("../../../deploy/examples/envoy-gateway/ext-proc-report.yaml"));
+    assert!(envoy.contains(&"ext_authz") && envoy == gateway, "{envoy:?}, {gateway:?}");
+}

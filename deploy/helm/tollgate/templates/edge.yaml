@@ -63,8 +63,18 @@ spec:
             {{- toYaml $edge.resources | nindent 12 }}
           volumeMounts:
             {{- include "tollgate.volumeMounts" (list . "tollgate.edgeSecrets") | nindent 12 }}
+            {{- /* For the ACME certificate, so that a restarted container has HTTPS without a node. */}}
+            {{- $config := include "tollgate.edgeConfig" . | fromYaml }}
+            {{- $data := dig "node" "data_dir" (dig "cluster" "data_dir" "" $config) $config }}
+            {{- range .Values.extraVolumeMounts }}
+            {{- if hasPrefix .mountPath $data }}{{ $data = "" }}{{ end }}
+            {{- end }}
+            {{- if isAbs $data }}
+            - {name: edge-data, mountPath: {{ quote $data }}}
+            {{- end }}
       volumes:
         {{- include "tollgate.volumes" (list . "tollgate.edgeSecrets" "-edge") | nindent 8 }}
+        - {name: edge-data, emptyDir: {sizeLimit: 16Mi}}
 ---
 apiVersion: v1
 kind: Service

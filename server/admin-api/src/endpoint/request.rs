@@ -75,7 +75,7 @@ fn read_values(endpoint: &Endpoint, in_path: &str, query: &str) -> Result<Vec<St
             return Err(format!("unknown query parameter `{name}`; supported parameters: {known}"));
         };
         // As an absent parameter, it would make the change that its sender only wants to see.
-        if name == "dry_run" && !text.contains('=') {
+        if name == "dry_run" && value.is_empty() {
             return Err("`dry_run` needs a value; send `dry_run=true`".to_owned());
         }
         if values[index].replace(value).is_some() {

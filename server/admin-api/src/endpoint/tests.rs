@@ -43,6 +43,7 @@ fn invalid_queries_are_refused() {
     }
     error::<op::ShowKey>("id=1", "");
     error::<op::SetClock>("dry_run", "");
+    error::<op::SetClock>("dry_run=", "");
     assert!(
         error::<op::ListKeys>("status=x", "").contains("be `active`, `suspended` or `revoked`")
     );

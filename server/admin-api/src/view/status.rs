@@ -24,6 +24,9 @@ pub struct Status {
     pub troubles: Vec<String>,
     /// The node's listeners.
     pub listeners: Vec<ListenerView>,
+    /// The certificate that this member shows to the others. Absent without `cluster.tls`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_certificate: Option<TlsView>,
     /// The state of the configuration.
     pub config: ConfigView,
     /// Routes for which a standalone edge used a version unknown to this node in the last 10
@@ -82,7 +85,7 @@ pub struct ListenerView {
     pub tls: Option<TlsView>,
 }
 
-/// The certificate of a listener.
+/// The certificate of a listener or member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TlsView {

@@ -120,6 +120,9 @@ impl Handle<op::ImportBlocks> for BlockHandler<'_> {
             Some(format!("this replaces a shorter block of {}: {}", old.target, terms_text(&old)))
         });
         let warnings = self.volatility().into_iter().chain(request::reach_warning(&blocks));
+        let ends = blocks.iter().find_map(|block| block.until);
+        let warnings =
+            warnings.chain(ends.and(warnings::clocks(self.decider, "these blocks may end late")));
         let warnings = warnings.chain(replaced.take(LISTED_MAX)).collect();
         if !blocks.is_empty() {
             self.store(write, Action::BlocksImported, &blocks).await?;

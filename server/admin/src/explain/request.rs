@@ -119,6 +119,7 @@ async fn explain_decision(
     if auth.source.is_none() && is_outside {
         omissions.push("the API key has networks, but no IP was given; pass `--client-ip`".into());
     }
+    omissions.extend(limits.counters.iter().filter_map(|counter| uncertainty(active, counter)));
     let explained = ExplainedRequest {
         edge,
         service,
@@ -130,6 +131,20 @@ async fn explain_decision(
     let keys: Vec<_> = limits.counters.iter().map(|counter| counter.key).collect();
     let ledger = decider.ledger().read_keys(Groups::ALL, keys).await.map_err(DecideError::from)?;
     Ok(apply_limits(decider, &ledger, explained, limits))
+}
+
+/// What a counter's row cannot show.
+fn uncertainty(active: &ActiveConfig, counter: &PreviewedCounter) -> Option<String> {
+    let PreviewedCounter { limit: name, quota, is_over, is_shadow, .. } = counter;
+    if quota.values_max > 0 {
+        return Some(format!(
+            "`{name}` has `max_values`, so a value beyond them shows the usage of `(other)`"
+        ));
+    }
+    let wait = active.authorization.named.iter().find(|it| *it.name == **name)?.wait;
+    let would_wait = quota.is_concurrent() && *is_over && !is_shadow && !wait.is_zero();
+    would_wait
+        .then(|| format!("the request would first wait up to {wait:?} for a slot of `{name}`"))
 }
 
 /// The principal that the edge would report for a certificate.

@@ -92,6 +92,25 @@ proptest! {
     }
 }
 
+#[test]
+fn possible_wait_is_mentioned() {
+    for (keys, is_mentioned) in [
+        ("concurrent: 0, wait: 2s", true),
+        ("concurrent: 1, wait: 2s", false),
+        ("concurrent: 0", false),
+    ] {
+        let decider = testing::decider(Arc::new(ManualClock::default()));
+        let file = format!(
+            "limits: {{slots: {{{keys}}}}}
+routes: [{{id: a, auth: none, limits: [slots], direct_response: {{body: ok}}}}]"
+        );
+        testing::load(&decider, &SharedAuthState::none(), &file);
+        let input = serde_json::from_value(json!({"url": "http://a/"})).unwrap();
+        let omissions = explain(&decider, input).block_on().unwrap().omissions;
+        assert_eq!(omissions.iter().any(|it| it.contains("2s")), is_mentioned, "{omissions:?}");
+    }
+}
+
 fn issuing(file: &str) -> IssueSettings {
     let config = tollgate_config::Config::parse("t.yaml", file, "".as_ref()).unwrap();
     config.authorization.issuing.clone()

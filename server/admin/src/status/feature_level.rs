@@ -1,5 +1,7 @@
 //! Names the limits that a cluster of a lower feature level cannot apply as configured.
 
+use std::collections::BTreeSet;
+
 use tollgate_auth::Tier;
 use tollgate_core::limit::{Bound, Limit, SMALL_MAX};
 use tollgate_service::snapshot::ActiveConfig;
@@ -39,9 +41,9 @@ pub(super) fn below_10(active: &ActiveConfig) -> Vec<String> {
         .collect()
 }
 
-/// Below feature level 21: the first limit that has one of its keys.
+/// Below feature level 21: the first limit that has one of its keys, and the number of others.
 pub(super) fn below_21(active: &ActiveConfig) -> Option<String> {
-    let mut own = active.limits.limits().filter_map(|(_, limit)| {
+    let own = active.limits.limits().filter_map(|(_, limit)| {
         let Bound::Limited(quota) = limit.bound else { return None };
         let keys = [
             ("rollover", quota.rollover.is_some()),
@@ -52,12 +54,18 @@ pub(super) fn below_21(active: &ActiveConfig) -> Option<String> {
     });
     let (routes, authorizer) =
         (&active.authorization.table.routes, &active.authorization.authorizer);
-    let mut of_routes = routes.iter().flat_map(|(_, route)| authorizer.limits(&route.id));
-    let paired = || Some((&*of_routes.find(|it| it.overflow.is_paired())?.name, "else"));
-    let Some((name, key)) = own.next().or_else(paired) else { return without_bans(active) };
+    let of_routes = routes.iter().flat_map(|(_, route)| authorizer.limits(&route.id));
+    let paired = of_routes.filter(|it| it.overflow.is_paired()).map(|it| (&*it.name, "else"));
+    let mut all = own.chain(paired);
+    let (name, key) = all.next()?;
+    let others: BTreeSet<_> = all.map(|(other, _)| other).filter(|other| *other != name).collect();
+    let more = match others.len() {
+        0 => String::new(),
+        count => format!(" (and {count} more)"),
+    };
     Some(format!(
-        "limit `{name}` returns 503, because `{key}` needs feature level 21; upgrade all members, \
-         and remove `cluster.max_feature_level`"
+        "limit `{name}`{more} returns 503, because `{key}` needs feature level 21; upgrade all \
+         members, and remove `cluster.max_feature_level`"
     ))
 }
 
@@ -80,7 +88,7 @@ pub(super) fn below_11(active: &ActiveConfig) -> Option<String> {
 }
 
 /// Below feature level 21: the effect on limits that ban.
-fn without_bans(active: &ActiveConfig) -> Option<String> {
+pub(super) fn without_bans(active: &ActiveConfig) -> Option<String> {
     let bans = |limit: &&Limit| matches!(limit.bound, Bound::Limited(quota) if quota.bans());
     let limit = active.limits.limits().map(|(_, it)| it).filter(bans).min_by_key(|it| it.shadow)?;
     let effect = if limit.shadow { "records no bans" } else { "returns 503" };

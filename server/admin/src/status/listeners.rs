@@ -1,5 +1,7 @@
 //! The node's listeners: their addresses, connections and certificates.
 
+use std::sync::OnceLock;
+
 use parking_lot::Mutex;
 use tollgate_admin_api::view::{AcmeView, ListenerView, TlsView};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
@@ -8,7 +10,10 @@ use tollgate_telemetry::time_format;
 
 /// The listeners and their open connections, as their tasks report them.
 #[derive(Debug, Default)]
-pub struct ListenerRegistry(Mutex<Vec<ListenerInfo>>);
+pub struct ListenerRegistry {
+    all: Mutex<Vec<ListenerInfo>>,
+    peer: OnceLock<CertStatus>,
+}
 
 /// The reported state of a listener.
 #[derive(Debug)]
@@ -28,18 +33,27 @@ pub struct ListenerInfo {
 impl ListenerRegistry {
     /// Registers a bound listener.
     pub fn add(&self, listener: ListenerInfo) {
-        self.0.lock().push(listener);
+        self.all.lock().push(listener);
+    }
+
+    /// Registers the certificate of `cluster.tls`.
+    pub fn set_peer_certificate(&self, status: CertStatus) {
+        self.peer.get_or_init(|| status);
+    }
+
+    pub(super) fn peer_certificate(&self, now: Wall) -> Option<TlsView> {
+        self.peer.get().map(|status| certificate(status.snapshot(), None, now))
     }
 
     /// Sets a listener's connection count.
     pub fn set_connections(&self, name: &str, connections: usize) {
-        let mut all = self.0.lock();
+        let mut all = self.all.lock();
         all.iter_mut().filter(|one| one.name == name).for_each(|one| one.connections = connections);
     }
 
     /// A listener's address, and whether it speaks TLS.
     pub(crate) fn address_of(&self, name: &str) -> Option<(String, bool)> {
-        let all = self.0.lock();
+        let all = self.all.lock();
         all.iter().find(|one| one.name == name).map(|one| (one.address.clone(), one.tls.is_some()))
     }
 
@@ -54,7 +68,7 @@ impl ListenerRegistry {
                 .as_ref()
                 .map(|tls| certificate(tls.snapshot(), tls.acme().as_deref(), now)),
         };
-        self.0.lock().iter().map(view).collect()
+        self.all.lock().iter().map(view).collect()
     }
 }
 

@@ -69,6 +69,7 @@ impl LocalNode {
             draining: self.state.is_draining(),
             troubles: self.problems(),
             listeners: self.listeners.views(self.decider.clock().wall()),
+            peer_certificate: self.listeners.peer_certificate(self.decider.clock().wall()),
             config: ConfigView {
                 source: config.source.clone(),
                 hash: format!("{:016x}", config.hash),
@@ -129,7 +130,11 @@ impl LocalNode {
                 .chain(
                     (self.registry.level() < tollgate_raft::meta::LEVEL_OF_PLANS)
                         .then(|| self.decider.snapshot())
-                        .and_then(|it| feature_level::below_21(&it)),
+                        .into_iter()
+                        .flat_map(|it| {
+                            [feature_level::below_21(&it), feature_level::without_bans(&it)]
+                        })
+                        .flatten(),
                 )
                 .chain(unsupported.into_iter().flatten())
                 .collect();

@@ -28,7 +28,7 @@ const AFTER_HELP: &str = "\
 The backup has all counters and records of a single node or a cluster, with
 every change that was acknowledged before the command began. Otherwise the
 command fails. It needs the role `admin`, creates the file with mode 0600, and
-never replaces a file. `docs/backup.md` describes how to restore it.
+never replaces a file. `docs/operations/backup.md` describes how to restore it.
 
 Examples:
   tollgate backup monday.backup

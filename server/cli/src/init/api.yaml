@@ -1,9 +1,9 @@
-# Tollgate as a rate limiter that your own code calls (docs/api.md).
+# Tollgate as a rate limiter that your own code calls (docs/guides/decision-api.md).
 # To verify API keys too, start with `tollgate init service` instead.
 # Validate your edits with `tollgate check tollgate.yaml`.
 
 # With `anonymous: false`, every call needs a token. Add `tls` before you bind
-# a listener to another address (docs/security.md).
+# a listener to another address (docs/operations/security.md).
 listeners:
   grpc:                               # the decision API over gRPC
     address: "127.0.0.1:8081"

@@ -1,4 +1,4 @@
-# Tollgate as the reverse proxy in front of your API (docs/start.md).
+# Tollgate as the reverse proxy in front of your API (docs/start/protect-an-api.md).
 # Validate your edits with `tollgate check tollgate.yaml`.
 
 listeners:
@@ -28,6 +28,6 @@ node:
   data_dir: .tollgate/data
 authorization:
   api_keys: {peppers: ["${file:.tollgate/pepper}"]}   # secret for hashing keys
-  # Set these to false if your API does neither (docs/routes.md#other-spellings).
+  # Set these to false if your API does neither (docs/concepts/routes.md#other-spellings).
   path_suffixes: true                 # it may read /admin.json as /admin
   form_methods: true                  # it may take the method from a form's `_method`

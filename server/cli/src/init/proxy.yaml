@@ -1,8 +1,8 @@
-# Tollgate behind Envoy, nginx, Traefik, Caddy or HAProxy (docs/proxies.md).
+# Tollgate behind Envoy, nginx, Traefik, Caddy or HAProxy (docs/guides/other-proxies.md).
 # Validate your edits with `tollgate check tollgate.yaml`.
 
 # With `anonymous: false`, every call needs a token. Add `tls` before you bind
-# a listener to another address (docs/security.md).
+# a listener to another address (docs/operations/security.md).
 listeners:
   grpc:                               # ext_authz for Envoy
     address: "127.0.0.1:8081"
@@ -30,6 +30,6 @@ node:
   data_dir: .tollgate/data
 authorization:
   api_keys: {peppers: ["${file:.tollgate/pepper}"]}   # secret for hashing keys
-  # Set these to false if your API does neither (docs/routes.md#other-spellings).
+  # Set these to false if your API does neither (docs/concepts/routes.md#other-spellings).
   path_suffixes: true                 # it may read /admin.json as /admin
   form_methods: true                  # it may take the method from a form's `_method`

@@ -1,4 +1,4 @@
-# Tests of tollgate.yaml, which `tollgate test` runs without a node (docs/testing.md).
+# Tests of tollgate.yaml, which `tollgate test` runs without a node (docs/guides/test-a-file.md).
 
 - name: a request without a key is refused
   steps:

@@ -1,8 +1,8 @@
-# Tollgate as the guard that your service calls (docs/from-code.md).
+# Tollgate as the guard that your service calls (docs/start/from-code.md).
 # Validate your edits with `tollgate check tollgate.yaml`.
 
 # With `anonymous: false`, every call needs a token. Add `tls` before you bind
-# a listener to another address (docs/security.md).
+# a listener to another address (docs/operations/security.md).
 listeners:
   grpc:                               # for the Rust client
     address: "127.0.0.1:8081"

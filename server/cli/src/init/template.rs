@@ -77,7 +77,7 @@ Send six requests. Five go to {upstream}, and the sixth gets 429:
       -H "x-api-key: $KEY"
   done
 
-A 502 means that your API is unreachable. To add tiers and JWTs: docs/start.md"#
+A 502 means that your API is unreachable. To add tiers and JWTs: docs/start/protect-an-api.md"#
             ),
             Self::Proxy => format!(
                 r#"{CREATE_KEY}
@@ -92,7 +92,7 @@ Send six requests as your proxy would. Five get 200, and the sixth gets 429:
       -H 'x-forwarded-host: localhost' -H 'x-forwarded-uri: /'
   done
 
-To connect Envoy, nginx, Traefik, Caddy or HAProxy: docs/proxies.md"#
+To connect Envoy, nginx, Traefik, Caddy or HAProxy: docs/guides/other-proxies.md"#
             ),
             Self::Service => format!(
                 r#"{CREATE_KEY}
@@ -107,7 +107,7 @@ Ask about six requests as your service would. Five get 200, and the sixth gets 4
       | grep -o '"status":[0-9]*' | cut -d: -f2
   done
 
-To call it from Python, TypeScript, Go or Rust: docs/from-code.md"#
+To call it from Python, TypeScript, Go or Rust: docs/start/from-code.md"#
             ),
             Self::Api => format!(
                 r#"In another terminal, create a token for your code:
@@ -119,7 +119,7 @@ Send six checks. Five get 200, and the sixth gets 429:
       -d '{{"subject":{{"limit":{{"name":"plan","values":{{"user":"ann"}}}}}}}}'
   done
 
-For gRPC, batches and reservations: docs/api.md"#
+For gRPC, batches and reservations: docs/guides/decision-api.md"#
             ),
         };
         format!("Start Tollgate:\n  tollgate serve --config {file}\n\n{steps}\n")

@@ -6,7 +6,7 @@ use crate::spelling::{EXTENSION_PREFIX, aliases, foreign_keys};
 use crate::suggest::{letters, nearest};
 
 pub(crate) const NO_SUCH_SETTING: &str = "Tollgate has no setting of this name; remove it, or look up its \
-                               equivalent in docs/migrate-from-gateways.md";
+                               equivalent in docs/guides/migrate-from-gateways.md";
 
 /// How to replace an unknown key.
 pub(super) struct Advice {

@@ -18,7 +18,7 @@ pub(super) const BACKENDS: &[Variable] = &[
     variable(
         "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",
         "false",
-        Ignored("whether denied hits count depends on the algorithm; see docs/limits.md"),
+        Ignored("whether denied hits count depends on the algorithm; see docs/concepts/limits.md"),
     ),
     variable(
         "WEEK_RATE_LIMIT_RESET_DAY",

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     const INTRODUCTION: &str = "\
-A node reads these when it [starts without a file](../migrate-from-ratelimit.md). With `--config` \
+A node reads these when it [starts without a file](../guides/migrate-from-ratelimit.md). With `--config` \
 the file wins, but `ratelimit.xds` enables the xDS variables. \
 `tollgate check --env` prints each variable's value and effect, and every error.
 

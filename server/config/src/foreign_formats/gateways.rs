@@ -7,7 +7,7 @@ use super::{ForeignFile, line};
 use crate::document::{Node, Position};
 
 const HELP: &str = "run `tollgate init` to create a Tollgate configuration, then see \
-                    docs/migrate-from-gateways.md for the equivalent settings";
+                    docs/guides/migrate-from-gateways.md for the equivalent settings";
 
 const APISIX: &str = "an APISIX configuration";
 const ENVOY: &str = "an Envoy configuration";

@@ -60,7 +60,10 @@ fn gateway_files_point_to_the_guide() {
         let Issue { message, help, .. } = only_error(text);
         assert!(message.contains(name), "{text}: {message}");
         let help = help.unwrap();
-        assert!(help.contains("docs/migrate-from-gateways.md") && help.contains("`tollgate init`"));
+        assert!(
+            help.contains("docs/guides/migrate-from-gateways.md")
+                && help.contains("`tollgate init`")
+        );
     }
 }
 

@@ -47,7 +47,7 @@ section! {
         /// Sends copies of requests to another upstream and discards its responses. `mirror: next`
         /// is short for `mirror: {service: next}`. Default: none.
         ///
-        /// See `docs/canary.md#mirror-requests`.
+        /// See `docs/guides/canary.md#mirror-requests`.
         ///
         /// A copy leaves after the client's response has begun, and spends no quota. It has the
         /// method, path, body and headers that the upstream got. The mirror's own `host`, timeouts
@@ -83,7 +83,7 @@ section! {
         /// Undoes `path` and `host` in the response's `Location`, `Content-Location`, `Refresh` and
         /// `Set-Cookie`. Default: false.
         ///
-        /// See `docs/edge.md#redirects-and-cookies`.
+        /// See `docs/concepts/edge.md#redirects-and-cookies`.
         ///
         /// If `/wiki/*` is forwarded as `/*`, then `/login` becomes `/wiki/login`, and so does a
         /// URL with the upstream's `host` or an endpoint. A URL with the client's host gets `/wiki`
@@ -183,7 +183,8 @@ pub(crate) struct RawHeaderEdits {
     /// `{{` inserts `{`. Amid other text, a path's `,` and `;` are percent-encoded, and after a `?`
     /// also its `&`, `=` and `+`.
     ///
-    /// `${env:NAME}` and `${file:PATH}` insert a secret. See `docs/edge.md#variables-and-files`.
+    /// `${env:NAME}` and `${file:PATH}` insert a secret. See
+    /// `docs/reference/routes.md#variables-and-files`.
     ///
     /// Tollgate never prints or logs a value with such a secret.
     pub(crate) set: BTreeMap<String, String>,

@@ -67,7 +67,7 @@ section! {
         /// Whether all upstreams tell `/Admin` from `/admin`. Otherwise a request must also pass
         /// the guards of a route that it matches but for letter case. Default: false.
         ///
-        /// See `docs/routes.md#other-spellings`.
+        /// See `docs/concepts/routes.md#other-spellings`.
         pub(crate) case_sensitive: bool,
         /// Whether an upstream may read `/admin.json` as `/admin`, as Rails does. Such a request
         /// must then pass the guards of both routes. Default: false.
@@ -133,7 +133,7 @@ section! {
         /// `${env:NAME}`. Every node needs the same list. Default: none. Range: at most
         /// {PEPPERS_MAX} entries.
         ///
-        /// See `docs/identity.md#storage`.
+        /// See `docs/concepts/identity.md#storage`.
         ///
         /// New and rotated keys use the first pepper.
         ///

@@ -24,7 +24,7 @@ pub(crate) struct RawCluster {
     /// Lets nodes join and leave without `tollgate cluster add` and `remove`, also those that
     /// `members` does not list. Set it on all members.
     ///
-    /// See `docs/cluster.md#join-automatically`.
+    /// See `docs/operations/cluster.md#join-automatically`.
     pub(crate) auto_join: RawAutoJoin,
     /// Shared secret that authenticates members, as `${file:PATH}` or `${env:NAME}`. Needed with
     /// `members`. Default: none. Range: {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes.
@@ -33,7 +33,7 @@ pub(crate) struct RawCluster {
     /// rejected.
     ///
     /// With a list of two, a process presents the first and accepts both. See
-    /// `docs/operations.md#rotate-the-cluster-secret`.
+    /// `docs/operations/cluster.md#change-the-secret-tls-or-the-ca`.
     pub(crate) secret: RawSecrets,
     /// Mutual TLS 1.3 between members. Without it, the secret and all counters are sent in
     /// plaintext.
@@ -52,13 +52,13 @@ pub(crate) struct RawCluster {
     /// with `replicas`.
     ///
     /// It takes effect when the cluster bootstraps, or restores a backup. See
-    /// `docs/scaling.md#add-groups`.
+    /// `docs/operations/cluster.md#scale`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) groups: Option<Integer<1, { GROUPS_MAX as u64 }>>,
     /// Number of members that store each counter: 3 or 5. Default: all members.
     ///
     /// A reload applies it once all members have the same value. Removing the key keeps the last
-    /// value. See `docs/scaling.md`.
+    /// value. See `docs/operations/cluster.md#scale`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u64", extend("enum" = REPLICAS)))]
     pub(crate) replicas: Option<u64>,
@@ -80,17 +80,17 @@ pub(crate) struct RawCluster {
     /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
     /// `memory`.
     ///
-    /// See `docs/cluster.md#durability`.
+    /// See `docs/operations/cluster.md#durability`.
     pub(crate) durability: RawDurability,
     /// Directory for persistent state, relative to this file. Each member uses a subdirectory with
     /// its own name. Default: none.
     ///
-    /// See `docs/cluster.md#durability`.
+    /// See `docs/operations/cluster.md#durability`.
     pub(crate) data_dir: String,
     /// Highest feature level that this node accepts. 0 accepts all levels that it supports.
     /// Default: 0.
     ///
-    /// See `docs/operations.md#upgrade`.
+    /// See `docs/operations/upgrade.md`.
     pub(crate) max_feature_level: Integer<0, { LEVEL_MAX as u64 }>,
     /// Interval between a leader's heartbeats. Default: 30ms.
     ///
@@ -107,7 +107,7 @@ pub(crate) struct RawCluster {
     /// in the order of their names.
     ///
     /// The first one leads all groups until it runs out of CPU. Set the same list on all members.
-    /// See `docs/regions.md#place-the-leaders`.
+    /// See `docs/operations/cluster.md#place-the-leaders`.
     ///
     /// Any member can win an election, and hands the group to a preferred member that has been
     /// healthy for 5s. Above 60% load for 2s, clients and edges stop preferring the leader, until
@@ -198,13 +198,13 @@ pub(crate) struct RawClusterTls {
     /// PEM file with the CA that issues member certificates. Use this CA for nothing else. Default:
     /// none.
     ///
-    /// See `docs/cluster.md#tls-between-nodes`.
+    /// See `docs/operations/cluster.md#tls-between-nodes`.
     pub(crate) ca: String,
     /// Use of plaintext while a running cluster turns TLS on: `send`, `accept` or `refuse`.
     /// Default: `refuse`.
     ///
     /// With `send`, a member connects in plaintext, and with `accept` by TLS. With either, it accepts
-    /// both. See `docs/cluster.md#turn-tls-on`.
+    /// both. See `docs/operations/cluster.md#change-the-secret-tls-or-the-ca`.
     pub(crate) plaintext: RawPlaintext,
 }
 

@@ -83,7 +83,7 @@ pub(crate) struct RawLeg {
     /// Fails the whole request and cancels the other subrequests if this subrequest fails. Default:
     /// true.
     ///
-    /// See `docs/compose.md#compose-a-response`.
+    /// See `docs/guides/compose.md#compose-a-response`.
     ///
     /// The client gets a required subrequest's 4xx or 5xx response. It gets 502, 503 or 504 if that
     /// subrequest times out, redirects or returns no JSON. If all subrequests fail, the client gets

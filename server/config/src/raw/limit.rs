@@ -22,15 +22,15 @@ pub(crate) struct RawLimit {
     ///
     /// Routes supply `ip`, `user`, `client`, `key`, `tier`, `provider`, `route`, `host`, `method`,
     /// `path`, `header:NAME`, `query:NAME`, `cookie:NAME`, `path:NAME`, `claim:NAME`,
-    /// `body:/POINTER`, `form:NAME` and `cel:EXPRESSION`; see `docs/counting.md#keys`. Any other
-    /// key needs the route's `values`, or a caller of the decision API. Keys must be unique and
-    /// cannot contain `*`.
+    /// `body:/POINTER`, `form:NAME` and `cel:EXPRESSION`; see `docs/reference/keys.md#keys`. Any
+    /// other key needs the route's `values`, or a caller of the decision API. Keys must be unique
+    /// and cannot contain `*`.
     #[serde(default)]
     pub(crate) by: Vec<String>,
     /// Former names, oldest first. The limit keeps its counters, balances, history and own quotas.
     /// Default: none. Range: at most {FORMER_NAMES_MAX} entries.
     ///
-    /// See `docs/quotas.md#change-or-remove-a-limit`.
+    /// See `docs/guides/change-plans.md`.
     #[serde(default)]
     pub(crate) renamed_from: Vec<String>,
     /// Hits per period, such as `600/min`, `10r/s` or `100/15s`. Replaces `limit` and `window`. A
@@ -54,7 +54,7 @@ pub(crate) struct RawLimit {
     /// credits. Needs `limit`. Default: none. Range: 1ms to 365d.
     ///
     /// Calendar windows and credits need a data directory, and in a cluster feature level 11. See
-    /// `docs/quotas.md` and `docs/limits.md#change-a-limit`.
+    /// `docs/concepts/billing.md` and `docs/concepts/limits.md#change-a-limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "WindowText"))]
     pub(crate) window: Option<WindowText>,
@@ -68,14 +68,15 @@ pub(crate) struct RawLimit {
     pub(crate) week_start: Option<RawWeekday>,
     /// Keeps each counter's totals of its last 13 windows and 62 days with hits. Default: false.
     ///
-    /// It needs a fixed window, `mode: exact` and a data directory. See `docs/quotas.md#usage-history`.
+    /// It needs a fixed window, `mode: exact` and a data directory. See
+    /// `docs/concepts/billing.md#usage-history`.
     #[serde(default)]
     pub(crate) metered: bool,
     /// Most unused hits that a counter takes into its next window: a number, or a percentage of its
     /// quota such as `100%`. Default: none.
     ///
     /// It needs a calendar window or `metered`, and in a cluster feature level 21. See
-    /// `docs/plans.md#rollover`.
+    /// `docs/concepts/billing.md#rollover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "PortionText"))]
     pub(crate) rollover: Option<PortionText>,
@@ -89,14 +90,14 @@ pub(crate) struct RawLimit {
     /// window. All others count as `(other)`. Default: none.
     ///
     /// It lets a limit by `client` and a value of the request keep a history. A cluster needs
-    /// feature level 21. See `docs/plans.md#usage-by-model-or-end-user`.
+    /// feature level 21. See `docs/concepts/billing.md#usage-by-model-or-end-user`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) max_values: Option<Integer<1, 1_000>>,
     /// Requests allowed in flight at once, across the cluster. 0 denies every request. Default:
     /// none. Range: 0 to 4294967295.
     ///
     /// A request holds its slot until its response, stream or WebSocket ends. A cluster needs
-    /// feature level 10. See `docs/concurrency.md`.
+    /// feature level 10. See `docs/concepts/limits.md#concurrency`.
     ///
     /// If only one side of a WebSocket closes, the edge closes both after 2s. If an HTTP/1 client
     /// sends bytes beyond its request and leaves, the edge notices only when the upstream sends
@@ -108,7 +109,7 @@ pub(crate) struct RawLimit {
     ///
     /// Set it for costs that are reported afterwards, as with Envoy's `apply_on_stream_done`. These
     /// calls need no credentials. A route's own settlement records debt without it. A cluster needs
-    /// feature level 10. See `docs/limits.md#debt`.
+    /// feature level 10. See `docs/concepts/limits.md#debt`.
     #[serde(default)]
     pub(crate) overdraft: bool,
     /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
@@ -169,7 +170,8 @@ pub(crate) struct RawLimit {
     pub(crate) on_missing: Option<RawOnMissing>,
     /// Counts values that differ in letter case, encoding or padding apart. Default: false.
     ///
-    /// Set it only if the upstream tells such values apart too. See `docs/counting.md#spellings`.
+    /// Set it only if the upstream tells such values apart too. See
+    /// `docs/reference/keys.md#spellings`.
     #[serde(default)]
     pub(crate) exact_values: bool,
     /// CEL condition under which routes apply the limit. If the evaluation fails, the limit
@@ -185,8 +187,8 @@ pub(crate) struct RawLimit {
     ///
     /// For a token bucket, the edge, Envoy and callers of the decision API that set `max_wait`
     /// queue. It needs `mode: exact`, and in a cluster feature level 9. See
-    /// `docs/limits.md#queue-requests`. A concurrency limit queues the requests of routes, for at
-    /// most 30s. See `docs/concurrency.md#wait-for-a-slot`.
+    /// `docs/concepts/limits.md#queue-requests`. A concurrency limit queues the requests of routes,
+    /// for at most 30s. See `docs/concepts/limits.md#wait-for-a-slot`.
     ///
     /// At most 4096 requests wait for hits on one core of an edge, or in one node for Envoy. At
     /// most 4096 wait for slots in one process, and 128 for one counter, or as many as its slots if
@@ -197,8 +199,8 @@ pub(crate) struct RawLimit {
     /// 25ms and two round trips. That time grows in proportion once more than 250 counters of a
     /// single node have waiters, or 50 of a member or agent.
     ///
-    /// If a waiting request has an HTTP/1 body above 1MiB or of unknown length, the edge can miss
-    /// that its client has left. The upstream then gets an aborted upload.
+    /// If a waiting HTTP/1 client has sent more than 1MiB of its body, the edge can miss that it
+    /// has left. The upstream then gets an aborted upload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wait: Option<Millis<1, MINUTE>>,
     /// HTTP status with which routes deny a request that is over the limit: 402, 429 or 503.
@@ -361,7 +363,7 @@ pub(crate) struct RawPenalty {
     /// 1s to 365d.
     ///
     /// A ban has whole seconds. It needs `mode: exact`, and in a cluster feature level 21. See
-    /// `docs/limits.md#bans`.
+    /// `docs/concepts/limits.md#bans`.
     ///
     /// A request whose cost or estimate exceeds the remaining hits starts a ban. If a cost from the
     /// response uses up the limit, the next request starts it; a cost beyond the limit starts it at

@@ -19,7 +19,7 @@ pub(crate) struct RawLimitUse {
     /// Name of a second limit with the same `by`, which takes the hits that this one has no room
     /// for. Default: none.
     ///
-    /// A cluster needs feature level 21. See `docs/plans.md#beyond-the-allowance`.
+    /// A cluster needs feature level 21. See `docs/concepts/billing.md#beyond-the-allowance`.
     #[serde(default, rename = "else")]
     pub(crate) otherwise: String,
     /// Sources for keys of the limit's `by`, such as `{account: "body:/username"}`. Default: none.
@@ -36,7 +36,7 @@ pub(crate) struct RawLimitUse {
     ///
     /// With 0, the limit does not apply. A request gets 400 if the expression fails, or if its
     /// result is negative, fractional or too large. An expression that reads `response` or `usage`
-    /// is settled when the request ends; see `docs/costs.md`.
+    /// is settled when the request ends; see `docs/concepts/billing.md#costs-from-the-response`.
     ///
     /// CEL does not mix integers and fractions, so write `double(usage.input) * 0.15`. Such a cost
     /// from the response is rounded up, but a division of integers rounds down. A whole number in
@@ -49,7 +49,8 @@ pub(crate) struct RawLimitUse {
     /// `anthropic`, `gemini`, `gemini_interactions`, `header:NAME`, `trailer:NAME` or
     /// `body:/POINTER`. Default: none.
     ///
-    /// It makes `usage.total` the default of `cost`. See `docs/costs.md`.
+    /// It makes `usage.total` the default of `cost`. See
+    /// `docs/concepts/billing.md#costs-from-the-response`.
     #[serde(default)]
     pub(crate) usage: String,
     /// Hits held until a cost from the response is known: a number, a CEL expression over the
@@ -87,7 +88,8 @@ pub(crate) enum RawReserve {
 #[serde(deny_unknown_fields)]
 pub(crate) struct RawEstimate {
     /// Holds the cost of one input token for each byte of the body, and of the request's largest
-    /// output cap times its number of choices. See `docs/bodies.md`. Required.
+    /// output cap times its number of choices. See `docs/reference/keys.md#request-bodies`.
+    /// Required.
     pub(crate) from_request: bool,
     /// Output tokens that are assumed for a request without a cap. Default: 4096.
     #[serde(default)]

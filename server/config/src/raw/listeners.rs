@@ -62,7 +62,7 @@ section! {
         /// Whether callers without credentials are served. With `false`, every call except health
         /// checks needs an admin token or a client certificate. Default: true.
         ///
-        /// See `docs/security.md#close-the-listeners`.
+        /// See `docs/operations/security.md#close-the-listeners`.
         ///
         /// A `viewer` without permissions gets 403. `permissions` and `lease_from` apply only to
         /// callers with a credential. A revoked or expired credential fails from the next call on,
@@ -102,7 +102,7 @@ section! {
         /// Whether callers without credentials are served. With `false`, every call except health
         /// checks needs an admin token or a client certificate. Default: true.
         ///
-        /// See `docs/security.md#close-the-listeners`.
+        /// See `docs/operations/security.md#close-the-listeners`.
         ///
         /// `/openapi.yaml` stays open too. The other rules are those of the gRPC listener.
         pub(crate) anonymous: bool = true,
@@ -181,7 +181,7 @@ pub(crate) struct RawTls {
     /// PEM file with the certificate chain, leaf first, relative to this file. Setting it enables
     /// TLS 1.2 and 1.3. Default: none.
     ///
-    /// See `docs/operations.md#renew-certificates`.
+    /// See `docs/operations/install.md#renew-certificates`.
     pub(crate) cert: String,
     /// PEM file with the private key (PKCS#8, PKCS#1 or SEC1). Needed with `cert`. Default: none.
     pub(crate) key: String,
@@ -194,7 +194,7 @@ pub(crate) struct RawTls {
     /// File with certificate revocation lists in PEM, or one in DER. Needs `client_ca`. Default:
     /// none. Range: at most 16MiB.
     ///
-    /// See `docs/identity.md#revoke-certificates`.
+    /// See `docs/concepts/identity.md#revoke-certificates`.
     ///
     /// Tollgate reads the file every second, and never resumes TLS sessions. Revoking an
     /// intermediate CA revokes all its certificates. A CA without a CRL in the file is accepted,
@@ -219,7 +219,7 @@ pub(crate) struct RawTls {
     /// none.
     ///
     /// For its hosts it wins over `cert`. A reload applies changes within this section. See
-    /// `docs/https.md`.
+    /// `docs/guides/https.md`.
     pub(crate) acme: Option<super::RawAcme>,
 }
 

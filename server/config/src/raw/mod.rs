@@ -104,7 +104,7 @@ pub(super) struct RawConfig {
     /// Files with further `routes`, `limits` and `upstreams`, relative to this file. In a file's
     /// name, `*` matches any text. Default: none. Range: at most {INCLUDED_FILES_MAX} entries.
     ///
-    /// See `docs/routes.md#several-files`.
+    /// See `docs/concepts/routes.md#several-files`.
     pub(super) include: Vec<String>,
     /// Process settings.
     ///
@@ -137,7 +137,7 @@ pub(super) struct RawConfig {
     /// Capacity of the counter store. In a cluster, of all members together, counting each counter
     /// once.
     ///
-    /// See `docs/limits.md#a-full-counter-store`.
+    /// See `docs/concepts/limits.md#a-full-counter-store`.
     ///
     /// Changes in this section need a restart, except those of `max_counters` and `max_size` in a
     /// cluster. A cluster adopts new values once all members have the same.
@@ -158,10 +158,10 @@ pub(super) struct RawConfig {
     /// Credit and metered limits that a reload may remove or redefine, although their counters have
     /// balances or history. Default: none.
     ///
-    /// The counters stay stored. See `docs/quotas.md#change-or-remove-a-limit`.
+    /// The counters stay stored. See `docs/guides/change-plans.md`.
     pub(super) retired_limits: Vec<String>,
-    /// Authentication providers, by name. Each has exactly one of `jwt`, `api_key` and
-    /// `certificate`. Default: none. Range: at most {PROVIDERS_MAX} entries.
+    /// Authentication providers, by name. Each has exactly one of `jwt`, `api_key`, `certificate`,
+    /// `introspection` and `http`. Default: none. Range: at most {PROVIDERS_MAX} entries.
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_`, `-` and `.`. The names `none` and
     /// `deny` are reserved.
@@ -183,7 +183,7 @@ pub(super) struct RawConfig {
     pub(super) tiers: BTreeMap<String, RawTier>,
     /// Settings that every route inherits, unless it has `inherit: false`.
     ///
-    /// See `docs/routes.md#defaults`.
+    /// See `docs/concepts/routes.md#defaults`.
     pub(super) route_defaults: RawRouteDefaults,
     /// Routes for the edge and for external proxies (`ext_authz`, forward auth). A request that
     /// matches no route is denied. Default: none. Range: at most {ROUTES_MAX} entries.
@@ -205,7 +205,7 @@ pub(super) struct RawConfig {
     pub(super) rollouts: BTreeMap<String, RawRollout>,
     /// Receivers of events, by name. Default: none. Range: at most {WEBHOOKS_MAX} entries.
     ///
-    /// Names follow the rules for upstreams. See `docs/webhooks.md`.
+    /// Names follow the rules for upstreams. See `docs/guides/webhooks.md`.
     pub(super) webhooks: BTreeMap<String, RawWebhook>,
     /// Settings that apply to all routes.
     pub(super) authorization: RawAuthorization,

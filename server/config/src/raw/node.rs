@@ -17,7 +17,7 @@ pub(crate) struct RawNode {
     /// Time for which the node keeps serving after SIGTERM while its health checks fail, so that
     /// load balancers can remove it. Default: 5s.
     ///
-    /// See `docs/operations.md#shutdown`.
+    /// See `docs/operations/install.md#shutdown`.
     pub(crate) shutdown_delay: Millis<0, { 10 * MINUTE }, { 5 * SECOND }>,
     /// Time for which the requests, streams and WebSockets of the edge and of ext_proc may finish
     /// after `shutdown_delay` or a hot restart. Default: 10s.

@@ -31,7 +31,7 @@ pub(crate) struct RawProvider {
     pub(crate) jwt: Option<RawJwt>,
     /// Accepts tokens that one issuer calls active (RFC 7662). Default: none.
     ///
-    /// See `docs/identity.md#opaque-tokens`.
+    /// See `docs/concepts/identity.md#opaque-tokens`.
     ///
     /// The issuer never sees an API key that Tollgate issued, or another issuer's JWT. Two such
     /// providers in one requirement need different `prefixes` or `from`.
@@ -40,7 +40,7 @@ pub(crate) struct RawProvider {
     pub(crate) introspection: Option<RawIntrospection>,
     /// Asks your own session or policy service. Default: none.
     ///
-    /// See `docs/identity.md#your-own-service`.
+    /// See `docs/concepts/identity.md#your-own-service`.
     ///
     /// `tollgate explain` asks the service too, unless it gets an identity in place of a
     /// credential.
@@ -59,7 +59,7 @@ pub(crate) struct RawProvider {
     /// Former names, oldest first. Clients that list one of them accept this provider. Default:
     /// none. Range: at most {FORMER_NAMES_MAX} entries.
     ///
-    /// See `docs/quotas.md#change-or-remove-a-limit`.
+    /// See `docs/guides/change-plans.md`.
     #[serde(default)]
     pub(crate) renamed_from: Vec<String>,
 }
@@ -320,7 +320,7 @@ pub(crate) struct RawCertificate {
     /// Accepted URIs, DNS names or subjects, maybe with `*`. A URI that ends in `/`, such as
     /// `spiffe://prod/`, is a prefix. Required. Range: 1 to {PROVIDER_LIST_MAX} entries.
     ///
-    /// See `docs/identity.md#client-certificates`.
+    /// See `docs/concepts/identity.md#client-certificates`.
     ///
     /// The subject counts only if the certificate has no URI or DNS name. `tollgate check` warns of
     /// an entry that can match nothing.

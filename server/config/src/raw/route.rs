@@ -26,7 +26,7 @@ pub(crate) struct RawRoute {
     /// Conditions that a request must all meet. If several routes match, the most specific one
     /// applies.
     ///
-    /// See `docs/routes.md#precedence`.
+    /// See `docs/concepts/routes.md#precedence`.
     #[serde(default, rename = "match")]
     pub(crate) matches: RawMatch,
     /// Of the routes that match a request, those with the highest priority win, however specific
@@ -50,7 +50,7 @@ pub(crate) struct RawRoute {
     /// Ambiguous path forms that this route allows, beside `authorization.allow_path_forms`.
     /// Default: none.
     ///
-    /// See `docs/routes.md#path-normalization`.
+    /// See `docs/concepts/routes.md#path-normalization`.
     ///
     /// A path gets 400 if it leaves its route when it is cut at `;`. A parameter such as `:id`
     /// takes `a%2Fb` as one value. No form allows `%00`, more than three layers of encoding, or a
@@ -64,7 +64,7 @@ pub(crate) struct RawRoute {
     /// publishes its metadata (RFC 9728), and challenges name it. Default: none.
     ///
     /// It can contain `${env:NAME}` and `${file:PATH}`. Routes with the same URL share one document
-    /// with all their issuers and scopes. See `docs/identity.md#mcp-servers`.
+    /// with all their issuers and scopes. See `docs/concepts/identity.md#mcp-servers`.
     #[serde(default)]
     pub(crate) resource: String,
     /// CEL policy that must be true, such as `"admin" in identity.roles`. An evaluation error
@@ -78,7 +78,7 @@ pub(crate) struct RawRoute {
     /// Named limits charged for each allowed request. Either all are charged or none. Default:
     /// none. Range: at most {ROUTE_LIMITS_MAX} entries.
     ///
-    /// `plan` is short for `{name: plan}`. See `docs/counting.md`.
+    /// `plan` is short for `{name: plan}`. See `docs/concepts/limits.md#counters`.
     #[serde(default)]
     pub(crate) limits: Vec<RawLimitUse>,
     /// Longest time for which a request of ext_authz holds its slots and estimates. Default: `10m`.
@@ -90,7 +90,8 @@ pub(crate) struct RawRoute {
     /// Whether the edge ends an open WebSocket, stream or upload when its token expires, after the
     /// provider's `leeway`. Default: false.
     ///
-    /// A revocation, block or suspension always ends them. See `docs/edge.md#open-streams`.
+    /// A revocation, block or suspension always ends them. See
+    /// `docs/concepts/edge.md#open-streams`.
     #[serde(default)]
     pub(crate) close_on_token_expiry: bool,
     /// Forwards requests to an upstream. `upstream: shop` is short for `upstream: {service: shop}`.
@@ -101,7 +102,7 @@ pub(crate) struct RawRoute {
     /// authorized and charged once. Default: none.
     ///
     /// The response gets the strictest `Cache-Control` and all `Vary` values of the subrequests;
-    /// see `docs/compose.md#cache-headers`. Their other headers are dropped, except those in
+    /// see `docs/guides/compose.md#cache-headers`. Their other headers are dropped, except those in
     /// `copy_headers`.
     /// The response is compressed with gzip if a subrequest's response was.
     ///
@@ -128,8 +129,9 @@ pub(crate) struct RawRoute {
     pub(crate) direct_response: Option<RawReply>,
     /// Returns the caller's own quotas and usage as JSON, and spends none of them. Default: false.
     ///
-    /// The route inherits no limit by `client`, `user` or `key`. See
-    /// `docs/customers.md#let-customers-see-their-usage`.
+    /// It shows at most 32 limits, and sets `truncated` if there are more. The route inherits no
+    /// limit by `client`, `user` or `key`. See
+    /// `docs/guides/sell-plans.md#let-customers-see-their-usage`.
     #[serde(default)]
     pub(crate) show_quotas: bool,
     /// Edits to request headers, applied in the order `remove`, `rename`, `set`, `add`.
@@ -159,7 +161,7 @@ pub(crate) struct RawRoute {
     /// Edits to response headers, applied in the order `remove`, `rename`, `set`, `add`.
     ///
     /// They also act on the rate-limit headers. Denials and the edge's errors get only the security
-    /// headers and those in `always`; see `docs/edge.md#headers-on-errors`.
+    /// headers and those in `always`; see `docs/concepts/edge.md#headers-and-cors`.
     #[serde(default)]
     pub(crate) response_headers: RawHeaderEdits,
     /// Edits to the JSON bodies of 2xx responses. Needs `upstream`. Without this section, bodies
@@ -171,7 +173,7 @@ pub(crate) struct RawRoute {
     ///
     /// The edge offers upstreams only gzip, and compresses a gzip response again after editing. It
     /// removes digest headers and answers range requests with the whole body. A strong `ETag`
-    /// becomes weak; see `docs/compose.md#conditional-requests`.
+    /// becomes weak; see `docs/guides/compose.md#conditional-requests`.
     #[serde(default)]
     pub(crate) response_body: Option<RawBodyEdits>,
     /// Replaces upstream statuses, by status or class: `{404: 204, 5xx: 502}`. Status 204 drops the
@@ -198,7 +200,7 @@ pub(crate) struct RawRoute {
     /// Compresses responses for clients that accept it. `{}` uses the defaults. Default: none.
     ///
     /// Do not compress a response that has a secret beside text from the request, because its size
-    /// reveals the secret (BREACH). See `docs/edge.md#compression`.
+    /// reveals the secret (BREACH). See `docs/concepts/edge.md#compression`.
     ///
     /// Ranges, encoded responses and those with `no-transform` stay unchanged. An HTTP/1.0 client
     /// gets a response of known length uncompressed, so that it can detect a cut. While a core
@@ -210,7 +212,7 @@ pub(crate) struct RawRoute {
     /// Whether the edge corrects cache headers for what it adds to a request or response. Default:
     /// `protect`.
     ///
-    /// See `docs/edge.md#shared-caches`.
+    /// See `docs/concepts/edge.md#shared-caches`.
     ///
     /// `private` replaces `public` and `s-maxage`, and keeps `max-age`. The edge then also removes
     /// `CDN-Cache-Control` and its vendor variants, `Surrogate-Control`, `Edge-Control` and
@@ -294,7 +296,7 @@ section! {
         /// prefix (`/static/*`), or a regular expression after `~`. A list of up to 64 patterns
         /// matches any of them. Default: `/*`.
         ///
-        /// See `docs/routes.md#matching`.
+        /// See `docs/concepts/routes.md#matching`.
         ///
         /// `:id(int)` matches up to 19 digits, and `:id(uuid)` a UUID. `:id(slug)` matches
         /// lower-case letters and digits with single hyphens between them. The named groups of a

@@ -22,7 +22,7 @@ pub(crate) struct RawTier {
     /// Former names, oldest first. Clients, API keys and tokens that have one of them are in this
     /// tier. Default: none. Range: at most {FORMER_NAMES_MAX} entries.
     ///
-    /// See `docs/quotas.md#change-or-remove-a-limit`.
+    /// See `docs/guides/change-plans.md`.
     #[serde(default)]
     pub(crate) renamed_from: Vec<String>,
     #[serde(flatten)]

@@ -87,7 +87,7 @@ fn unknown_key_leads_to_ours() {
         ("tiers: {pro: {plan: 5/1day}}", "`5/24h`"),
         ("upstreams: {a: {endpoints: 'a:1', breaker: {max_open: 1h}}}", "`max_open_time`?"),
         (".common: {}", "`x-`"),
-        ("listeners: {edge: {frobnicate: 1}}", "docs/migrate-from-gateways.md"),
+        ("listeners: {edge: {frobnicate: 1}}", "docs/guides/migrate-from-gateways.md"),
     ] {
         let issue = only_error(text);
         assert!(issue.help.as_ref().is_some_and(|help| help.contains(ours)), "{issue}");

@@ -31,6 +31,9 @@ const TOTAL_BYTES_MAX: usize = 64 << 20;
 /// Unresolved references that are stored for each component: a report shows fewer.
 const UNRESOLVED_MAX: usize = 1_000;
 
+const PROVIDE_REFERENCE: &str =
+    "provide the variable or file, or replace the reference with its value";
+
 /// Replaces an issuer or URL in a process that verifies no tokens. RFC 2606 reserves the name.
 const STAND_IN_URL: &str = "https://unresolved.invalid/";
 
@@ -166,7 +169,12 @@ impl Inputs {
         let section = root.key("authorization");
         for (index, revocation) in raw.authorization.revoked.iter_mut().enumerate() {
             let issuer = &mut revocation.issuer;
-            self.expand_or_warn(&section.key("revoked").index(index).key("issuer"), issuer);
+            // As literal text, it would revoke nothing.
+            *issuer = self.expand(issuer, Target::Setting).unwrap_or_else(|reason| {
+                let message = format!("{reason}, so the revocation applies to all issuers");
+                section.key("revoked").index(index).key("issuer").warn(message, PROVIDE_REFERENCE);
+                tollgate_auth::Issuer::UNNAMED.to_owned()
+            });
         }
         for pepper in &raw.authorization.api_keys.peppers {
             self.watch_secret(pepper);
@@ -210,10 +218,7 @@ impl Inputs {
             Ok(expanded) => *text = expanded,
             Err(reason) => {
                 let message = format!("{reason}, so `{}` is used as literal text", excerpt(text));
-                field.warn(
-                    message,
-                    "provide the variable or file, or replace the reference with its value",
-                );
+                field.warn(message, PROVIDE_REFERENCE);
             }
         }
     }

@@ -146,6 +146,14 @@ fn formerly_literal_reference_only_warns() {
 }
 
 #[test]
+fn unresolved_revocation_covers_all_issuers() {
+    let text = format!("authorization: {{revoked: [{{issuer: '{UNSET}', id: a}}]}}");
+    let revoked = &parse(&text, b"").unwrap().authorization.revoked;
+    let issuer = tollgate_auth::Issuer::UNNAMED.into();
+    assert_eq!(*revoked, [tollgate_auth::jwt::Revocation::Token { issuer, id: "a".into() }]);
+}
+
+#[test]
 fn block_scalar_loses_its_trailing_newlines() {
     let text = "\
 upstreams:

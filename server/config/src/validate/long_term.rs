@@ -95,7 +95,7 @@ pub(super) fn warn_of_open_bills(root: &Field<'_>, raw: &RawConfig, config: &Con
             ),
             format!(
                 "give your callers tokens, and set `listeners.{name}.anonymous: false`; see \
-                 docs/security.md#close-the-listeners"
+                 docs/operations/security.md#close-the-listeners"
             ),
         );
     }

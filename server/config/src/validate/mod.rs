@@ -189,6 +189,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         warnings: Vec::new(),
         deployment_warnings: Vec::new(),
         empty_files: Vec::new(),
+        empty_allow_lists: listeners::empty_allow_lists(&root.key("routes"), &raw.routes),
         file_hash: 0,
         unresolved: mem::take(&mut inputs.unresolved),
         referenced_files: mem::take(&mut inputs.files).into_iter().collect(),

@@ -13,6 +13,12 @@ routes: [{{id: api, auth: keys, limits: [{entry}]}}]"
 }
 
 #[test]
+fn empty_else_warns() {
+    let config = parse("a: {by: [client], limit: 9, window: day}", "{name: a, else: ''}").unwrap();
+    assert!(config.warnings.iter().any(|it| it.path.ends_with(".else")), "{:?}", config.warnings);
+}
+
+#[test]
 fn ineffective_keys_are_refused() {
     for (keys, fault) in [
         ("by: [client], rate: 1/s, rollover: 5", "calendar window"),

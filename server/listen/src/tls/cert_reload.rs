@@ -37,6 +37,8 @@ pub struct CertReloader {
     refused: Option<u64>,
     /// The due time of the CRL that was last reported as overdue.
     overdue: Option<i64>,
+    /// The expiry of the CA that was last reported as expired.
+    expired_ca: Option<i64>,
 }
 
 impl CertReloader {
@@ -59,6 +61,7 @@ impl CertReloader {
             suspect: None,
             refused: None,
             overdue: None,
+            expired_ca: None,
         };
         new.log_loaded(not_after);
         new
@@ -77,6 +80,7 @@ impl CertReloader {
     /// Reads the files, and serves what they hold if that is new and valid.
     fn poll(&mut self) {
         self.report_overdue_crl();
+        self.report_expired_ca();
         let hash = self.tls.fingerprint();
         if hash == self.served {
             self.suspect = None;
@@ -129,6 +133,22 @@ impl CertReloader {
                 "a CRL is past its next update and may lack revocations; replace `client_crl`"
             );
         }
+    }
+
+    /// A trust anchor has no dates (RFC 5280 §6.1.1), so an expired CA stays trusted.
+    fn report_expired_ca(&mut self) {
+        let expired = self.acceptor.current.load().ca_not_after.filter(|at| *at < self.now());
+        if let Some(not_after) = expired
+            && self.expired_ca != expired
+        {
+            log!(
+                events::TLS_CA_EXPIRED,
+                listener = self.acceptor.listener,
+                not_after,
+                "a CA has expired, but its certificates stay trusted; remove it from the CA file"
+            );
+        }
+        self.expired_ca = expired;
     }
 
     /// Seconds since the UNIX epoch.

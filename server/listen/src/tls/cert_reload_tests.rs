@@ -250,3 +250,21 @@ fn symlink_swap_is_detected() {
     reloader.poll();
     assert_eq!(served_cert(&reloader, &files, "node.test"), der(&files.path("2/tls.crt")));
 }
+
+#[test]
+fn expired_ca_is_noticed() {
+    let files = TestCerts::new();
+    let tls = files.tls(Some(ClientAuth::Require), &[]);
+    let clock = Arc::new(ManualClock::default());
+    let built = TlsAcceptor::tls("decide", &tls, Protocol::H2, budget(), Arc::clone(&clock) as _);
+    let (_, mut reloader) = built.unwrap();
+    let mut params = rcgen::CertificateParams::default();
+    params.not_after = rcgen::date_time_ymd(2000, 1, 1);
+    let expired = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+    fs::write(files.path("ca.pem"), files.ca.pem() + &expired.pem()).unwrap();
+    reloader.poll();
+    assert_eq!(reloader.expired_ca, None);
+    clock.advance(Duration::from_secs(1_000_000_000));
+    reloader.poll();
+    assert_eq!(reloader.expired_ca, Some(946_684_800));
+}

@@ -70,6 +70,8 @@ pub(super) struct LoadedTls {
     pub(super) resolver: Arc<SniResolver>,
     /// The earliest expiry of the certificates in files, in seconds since the UNIX epoch.
     pub(super) not_after: Option<i64>,
+    /// The earliest expiry of the clients' CAs, likewise.
+    pub(super) ca_not_after: Option<i64>,
 }
 
 impl Tls {
@@ -130,6 +132,7 @@ impl Tls {
             revoked,
             resolver,
             not_after: expiry,
+            ca_not_after: self.clients.as_ref().and_then(|it| earliest_expiry(&it.ca)),
         })
     }
 
@@ -163,6 +166,10 @@ impl ClientCertPolicy {
             .map_err(|error| PemError { path: self.ca.clone(), message: error.to_string() })?;
         Ok(Arc::new(PolicyVerifier { inner, trust, names: self.names.clone(), revoked }))
     }
+}
+
+fn earliest_expiry(path: &Path) -> Option<i64> {
+    pem::certificates(path).ok()?.iter().filter_map(|cert| not_after(path, Some(cert)).ok()).min()
 }
 
 fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, PemError> {

@@ -1,4 +1,4 @@
-//! The keys of a file of tests, which `docs/testing.md` describes.
+//! The keys of a file of tests, which `docs/guides/test-a-file.md` describes.
 
 use std::collections::BTreeMap;
 use std::fmt;

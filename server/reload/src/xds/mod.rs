@@ -3,8 +3,8 @@
 //!
 //! `protocol.rs` is the pure protocol; `wire` has its messages; `build` validates a response per
 //! domain; `grace` retains domains that a restarted server omits; `client` connects and publishes
-//! the limits; `dry_run.rs` runs without a server. `docs/migrate-from-ratelimit.md` describes each
-//! failure.
+//! the limits; `dry_run.rs` runs without a server. `docs/guides/migrate-from-ratelimit.md`
+//! describes each failure.
 
 mod build;
 mod client;

@@ -26,6 +26,9 @@ struct OwnQuotas<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     tier: Option<&'a str>,
     resources: BTreeMap<&'a str, Resource>,
+    /// Whether the caller has further limits.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    truncated: bool,
 }
 
 /// One limit. An unlimited one has neither `limit` nor `remaining`, and credits have no `reset`.
@@ -54,8 +57,10 @@ pub(super) async fn read(
     deadline: Option<Monotonic>,
 ) -> Result<Box<str>, DecideError> {
     let shown = active.authorization.personal.iter().filter(|it| !it.is_shadow && !it.is_hidden);
-    let limits: Vec<_> =
-        shown.filter_map(|it| Some((it, it.caller_values(input)?))).take(LIMITS_MAX).collect();
+    let mut own = shown.filter_map(|it| Some((it, it.caller_values(input)?)));
+    let limits: Vec<_> = own.by_ref().take(LIMITS_MAX).collect();
+    let truncated = own.next().is_some();
+    drop(own);
     let entries: Vec<Vec<_>> =
         limits.iter().map(|(it, values)| it.entries(values).collect()).collect();
     let descriptors = limits.iter().zip(&entries).map(|((limit, _), entries)| Descriptor {
@@ -86,7 +91,12 @@ pub(super) async fn read(
         (&*limit.name, resource(&ledger, operation, status, outcomes.get(at), input.now))
     });
     let (client, tier) = (input.identity.client.as_deref(), input.identity.tier.as_deref());
-    let json = serde_json::to_string(&OwnQuotas { client, tier, resources: resources.collect() });
+    let json = serde_json::to_string(&OwnQuotas {
+        client,
+        tier,
+        resources: resources.collect(),
+        truncated,
+    });
     json.map(Into::into).map_err(|_| DecideError::Internal)
 }
 

@@ -40,6 +40,7 @@ pub(super) fn rule_table(
     all.warn_of_dead_paths();
     host_routes::check(&section, raw, routes, &table, &all.positions);
     all.warn_of_head();
+    all.warn_of_encoded_slashes();
     all.warn_of_unchecked_mcp_headers();
     if settings.path_suffixes {
         all.warn_of_formats();
@@ -189,6 +190,33 @@ impl Comparison<'_> {
         }
     }
 
+    /// A parameter may hold an encoded slash, so only the operator knows whether that is safe.
+    fn warn_of_encoded_slashes(&self) {
+        let tolerant = self.routes.iter().filter(|(it, _)| it.path_forms.encoded_slash);
+        for (matcher, rule) in tolerant.filter(|(_, rule)| self.forwards(rule)).take(LOOKUPS_MAX) {
+            let Some(path) = matcher.path.example() else { continue };
+            let method = matcher.methods.first().map_or("GET", |method| method);
+            for (at, _) in path.match_indices('/') {
+                let (before, after) = path.split_at(at);
+                let (sent, decoded) =
+                    (format!("{before}/a%2F{}", &after[1..]), format!("{before}/a{after}"));
+                if matcher.path.matches(&sent)
+                    && let Some(other) = self.route_for(matcher, method, &decoded)
+                    && other.has_guard_beyond(rule)
+                {
+                    let message = format!(
+                        "`{sent}` gets route `{}`, without the guards of route `{}`",
+                        rule.id, other.id
+                    );
+                    let help = "unless the upstream keeps `%2F` apart from `/`, give both routes \
+                                the same guards, or remove `encoded_slash`";
+                    self.warn(rule, Key::PathForms, message, help);
+                    break;
+                }
+            }
+        }
+    }
+
     fn warn_of_suffixes(&self) {
         for (matcher, rule) in self.routes.iter().take(LOOKUPS_MAX) {
             let path = match matcher.path.example().as_deref() {
@@ -257,14 +285,19 @@ impl Comparison<'_> {
         method: &str,
         path: &str,
     ) -> Option<&Rule> {
+        let other = self.route_for(matcher, method, path)?;
+        (self.forwards(other) && rule.has_guard_beyond(other)).then_some(other)
+    }
+
+    /// The route of a request for the host of `matcher`.
+    fn route_for(&self, matcher: &Match, method: &str, path: &str) -> Option<&Rule> {
         let host = match matcher.hosts.first() {
             Some(HostPattern::Exact(name)) => name.to_string(),
             Some(HostPattern::Suffix(suffix)) => format!("a{suffix}"),
             None => String::new(),
         };
         let (_, index) = self.table.routes().find(&RouteRequest::new(&host, path, method))?;
-        let other = &*self.routes[*index].1;
-        (self.forwards(other) && rule.has_guard_beyond(other)).then_some(other)
+        Some(&self.routes[*index].1)
     }
 
     /// Whether an upstream gets the route's requests as they were sent.
@@ -280,6 +313,7 @@ impl Comparison<'_> {
         let conditions = route.key("match");
         let field = match key {
             Key::Id => route.key("id"),
+            Key::PathForms => route.key("allow_path_forms"),
             Key::Match => conditions,
             Key::Path => conditions.key("path"),
             Key::Methods => conditions.key("methods"),
@@ -293,6 +327,7 @@ impl Comparison<'_> {
 #[derive(Clone, Copy)]
 enum Key {
     Id,
+    PathForms,
     Match,
     Path,
     Headers,
@@ -302,6 +337,22 @@ enum Key {
 #[cfg(test)]
 mod tests {
     use crate::validate::testing::{assert_issues, parse_in};
+
+    #[test]
+    fn encoded_slash_past_a_guard_warns() {
+        for (path, auth, expected) in [
+            ("/s/:page", "deny", &["routes[0].allow_path_forms: `/s/a%2F7`"][..]),
+            ("/s/:page", "none", &[]),
+            ("/s/page", "deny", &[]),
+        ] {
+            let text = format!(
+                "authorization: {{path_suffixes: false}}\nroutes:\n\
+                 - {{id: a, match: {{path: '{path}'}}, auth: none, allow_path_forms: [encoded_slash]}}\n\
+                 - {{id: b, match: {{path: /s/*}}, auth: {auth}}}"
+            );
+            assert_issues(&parse_in(&text, "".as_ref()).unwrap().warnings, expected);
+        }
+    }
 
     #[test]
     fn guards_without_effect_are_reported() {

@@ -250,6 +250,9 @@ impl<'a> NamedLimits<'a> {
             let mut first = RouteLimit { by, route_when, cost, hold, ..limit.clone() };
             if !entry.otherwise.is_empty() {
                 first.overflow = Overflow::First;
+            } else if field.key("else").is_written() {
+                let message = "an empty `else` has no effect: requests beyond the limit are denied";
+                field.key("else").warn(message, "name the limit that takes them, or remove `else`");
             }
             inspect(&field, &first);
             all.push(first.clone());

@@ -49,7 +49,7 @@ pub struct Authorize {
     #[cfg_attr(feature = "schema", schemars(regex(pattern = "^([0-9A-Za-z+/]{32}){0,256}$")))]
     counted: String,
     /// The path and the query with a mount's prefix if `path` lacks it, or else without it; `*` if
-    /// the prefix is unknown. docs/from-code.md has the further guards that then apply.
+    /// the prefix is unknown. docs/start/from-code.md has the further guards that then apply.
     other_path: String,
 }
 

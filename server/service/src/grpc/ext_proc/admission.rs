@@ -31,11 +31,11 @@ const NO_ADDRESS: &str = "`request_attributes` of Envoy's ext_proc filter must l
 const NO_BODY: &str = "this route reads the request body, which Envoy's ext_proc filter does not \
     send in time; set `request_body_mode` to BUFFERED or FULL_DUPLEX_STREAMED";
 const NO_REPORT: &str = "this route charges a request, but Envoy does not report why one ends; add \
-    `tollgate-bill` and the two filters before ext_proc, as in docs/ext-proc.md";
+    `tollgate-bill` and the two filters before ext_proc, as in docs/guides/envoy.md#ext_proc";
 const TWO_PROCESSORS: &str = "Envoy asks Tollgate about this request with two ext_proc filters; \
     turn off one of them for its route";
 const SAME_BILL: &str = "the previous request had the same `tollgate-bill`; make it a new UUID for \
-    each request, as in docs/ext-proc.md";
+    each request, as in docs/guides/envoy.md#ext_proc";
 
 /// The attribute that is present if another ext_proc filter has asked Tollgate.
 const EARLIER_DECISION: &str = "metadata.filter_metadata.tollgate.decision_id";

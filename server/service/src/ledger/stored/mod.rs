@@ -263,7 +263,8 @@ fn warn_of_future_windows(ledger: &LocalLedger, wall: Wall) {
         log!(
             events::COUNTERS_AHEAD_OF_CLOCK,
             count,
-            "the windows of some durable counters start in the future; see docs/quotas.md#a-wrong-clock"
+            "the windows of some durable counters start in the future; see \
+             docs/operations/failures.md#a-wrong-clock"
         );
     }
 }
