@@ -14,6 +14,7 @@ use crate::client_body::ClientBody;
 use crate::decide::{AdmissionState, Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
+use crate::framing::ActiveRequest;
 use crate::grpc::is_grpc;
 use crate::headers::HeaderLines;
 use crate::meter::Meter;
@@ -33,6 +34,8 @@ struct WaitingBody<'a> {
     unread: &'a mut Option<ClientBody>,
     upload: &'a mut Option<Upload>,
     edited: &'a mut Option<Upload>,
+    /// Absent over HTTP/2.
+    active: Option<&'a ActiveRequest>,
     is_grpc: bool,
 }
 
@@ -100,13 +103,10 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<EdgeVerdict, EdgeError> {
-        let Exchange { conn, snapshot, record, upload, unread, .. } = exchange;
-        let body = WaitingBody {
-            unread,
-            upload,
-            edited: &mut parts.edited,
-            is_grpc: is_grpc(&parts.headers),
-        };
+        let Exchange { conn, snapshot, record, upload, unread, active, .. } = exchange;
+        let is_grpc = is_grpc(&parts.headers);
+        let body =
+            WaitingBody { unread, upload, edited: &mut parts.edited, active: *active, is_grpc };
         let failure = async {
             tokio::time::sleep(READ_AHEAD_DELAY).await;
             self.read_ahead(ctx, body, conn.body_timeout).await
@@ -128,13 +128,10 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<(), EdgeError> {
-        let Exchange { conn, upload, unread, .. } = exchange;
-        let body = WaitingBody {
-            unread,
-            upload,
-            edited: &mut parts.edited,
-            is_grpc: is_grpc(&parts.headers),
-        };
+        let Exchange { conn, upload, unread, active, .. } = exchange;
+        let is_grpc = is_grpc(&parts.headers);
+        let body =
+            WaitingBody { unread, upload, edited: &mut parts.edited, active: *active, is_grpc };
         tokio::select! {
             biased;
             is_due = conn.draining.delay(delay, conn.drain_timeout) => {
@@ -154,7 +151,7 @@ impl<D: Decide> Edge<D> {
     ) -> EdgeError {
         let length = body.unread.as_ref().and_then(|body| body.size_hint().exact());
         // HTTP/2 shows a departure at once, and gRPC has a bound for each message instead.
-        let hides_departure = matches!(body.unread, Some(ClientBody::Http1(_))) && !body.is_grpc;
+        let hides_departure = body.active.is_some() && !body.is_grpc;
         let max = ctx.route.action.body_bytes_max().and_then(|of_route| match length {
             Some(0) => None,
             Some(..=BODY_BYTES_MAX) => Some(BODY_BYTES_MAX),
@@ -172,6 +169,7 @@ impl<D: Decide> Edge<D> {
                 return failed.into();
             }
         }
+        let _queued = body.active.map(ActiveRequest::queue);
         pending().await
     }
 

@@ -9,6 +9,7 @@
 //! after it is ever parsed as a request.
 
 mod chunked;
+mod departure;
 mod h2_body;
 mod h2_frames;
 mod h2_merging;
@@ -254,12 +255,7 @@ impl<S: AsyncRead + Unpin> ValidatingStream<S> {
     /// Reads and validates; returns `false` at EOF.
     fn read(&mut self, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<bool>> {
         if !self.buffer.is_empty() {
-            let mut space = [const { MaybeUninit::uninit() }; READ_BYTES];
-            let mut read = ReadBuf::uninit(&mut space);
-            ready!(Pin::new(&mut self.stream).poll_read(cx, &mut read))?;
-            self.buffer.extend_from_slice(read.filled());
-            self.validate_buffer();
-            return Poll::Ready(Ok(!read.filled().is_empty()));
+            return self.read_into_buffer(cx);
         }
         // Straight into hyper's buffer: a request mostly comes whole.
         let before = out.filled().len();
@@ -275,6 +271,16 @@ impl<S: AsyncRead + Unpin> ValidatingStream<S> {
         }
         out.set_filled(before + validated);
         Poll::Ready(Ok(true))
+    }
+
+    #[inline(never)]
+    fn read_into_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
+        let mut space = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut read = ReadBuf::uninit(&mut space);
+        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut read))?;
+        self.buffer.extend_from_slice(read.filled());
+        self.validate_buffer();
+        Poll::Ready(Ok(!read.filled().is_empty()))
     }
 }
 
@@ -354,6 +360,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
+        if this.shared.is_queued() {
+            this.check_departure(cx)?;
+        }
         ready!(Pin::new(&mut this.stream).poll_flush(cx))?;
         this.shared.note_flush();
         Poll::Ready(Ok(()))

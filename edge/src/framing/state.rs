@@ -24,6 +24,8 @@ pub(crate) struct FramingState {
     is_waiting: AtomicBool,
     /// Whether it has then flushed all that it wrote.
     is_at_rest: AtomicBool,
+    /// Whether the current request waits for its turn.
+    is_queued: AtomicBool,
     handle: Connection,
 }
 
@@ -43,6 +45,10 @@ pub(crate) struct ActiveRequest {
     number: u64,
     _in_use: RequestGuard,
 }
+
+/// Marks a request as queued.
+#[derive(Debug)]
+pub(crate) struct QueuedRequest<'a>(&'a FramingState);
 
 impl FramingState {
     /// Creates the state of this connection.
@@ -84,6 +90,10 @@ impl FramingState {
         self.active.load(Relaxed) == 0
     }
 
+    pub(super) fn is_queued(&self) -> bool {
+        self.is_queued.load(Relaxed)
+    }
+
     pub(super) fn is_tunnel(&self) -> bool {
         self.is_tunnel.load(Relaxed)
     }
@@ -111,6 +121,12 @@ impl ActiveRequest {
         self.state.refused.get().filter(|refusal| refusal.number == self.number)
     }
 
+    /// Makes the connection watch for the client's departure until the guard is dropped.
+    pub(crate) fn queue(&self) -> QueuedRequest<'_> {
+        self.state.is_queued.store(true, Relaxed);
+        QueuedRequest(&self.state)
+    }
+
     /// Switches the connection to tunnel mode after the response.
     pub(crate) fn open_tunnel(&self) {
         self.state.is_tunnel.store(true, Relaxed);
@@ -120,5 +136,11 @@ impl ActiveRequest {
 impl Drop for ActiveRequest {
     fn drop(&mut self) {
         self.state.active.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Drop for QueuedRequest<'_> {
+    fn drop(&mut self) {
+        self.0.is_queued.store(false, Relaxed);
     }
 }

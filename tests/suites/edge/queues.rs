@@ -108,6 +108,8 @@ async fn client_that_leaves_is_dropped() -> anyhow::Result<()> {
     // More than the edge reads together with the head.
     let data = "x".repeat(100_000);
     leave_queue(&format!("content-length: 100000\r\n\r\n{data}")).await?;
+    leave_queue("\r\n\r\n").await?;
+    leave_queue("content-length: 1\r\n\r\nxGET / HTTP/1.1\r\nhost: shop\r\n\r\n").await?;
     leave_queue(&format!("content-length: 2000000\r\n\r\n{data}")).await?;
     leave_queue(&format!("transfer-encoding: chunked\r\n\r\n186a0\r\n{data}\r\n0\r\n\r\n")).await
 }
