@@ -1,6 +1,6 @@
 //! Re-reads the files and publishes their content, or changes nothing.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -68,8 +68,8 @@ pub(super) struct Reloader {
     awaited: Vec<PathBuf>,
     /// The files that are empty in the active configuration.
     empty_files: Vec<EmptyFile>,
-    /// The IDs of the active routes that allow only some networks.
-    restricted_routes: HashSet<Arc<str>>,
+    /// Whether each active route allows only some networks.
+    restricted_routes: HashMap<Arc<str>, bool>,
     /// Hash of the active configuration, if certain.
     active: Option<ContentHash>,
     /// The hash and errors of the content last refused.
@@ -179,8 +179,7 @@ impl Reloader {
         if let Some(emptied) = config.empty_files.iter().find(|it| !self.empty_files.contains(it)) {
             return Err(emptied.issue().into());
         }
-        let mut opened = config.empty_allow_lists.iter();
-        if let Some(id) = opened.find(|id| self.restricted_routes.contains(id.as_str())) {
+        if let Some(id) = opened_route(&self.restricted_routes, config) {
             let message = format!("an empty `allow_from` would open route `{id}` to all addresses");
             let help = "to close the route, set `auth: deny`; to open it, remove `allow_from`";
             return Err(Issue::with_file(&source.to_string(), message).with_help(help).into());
@@ -307,9 +306,17 @@ impl Reloader {
     }
 }
 
-fn restricted_routes(config: &Config) -> HashSet<Arc<str>> {
+fn restricted_routes(config: &Config) -> HashMap<Arc<str>, bool> {
     let rules = config.authorization.routes.iter().map(|(_, rule)| rule);
-    rules.filter(|rule| !rule.allow_from.is_empty()).map(|rule| Arc::clone(&rule.id)).collect()
+    rules.map(|rule| (Arc::clone(&rule.id), !rule.allow_from.is_empty())).collect()
+}
+
+/// A route whose `allow_from` has become empty. A new one may be a restricted one that was renamed.
+fn opened_route<'c>(before: &HashMap<Arc<str>, bool>, config: &'c Config) -> Option<&'c String> {
+    let after = restricted_routes(config);
+    let is_one_gone = before.iter().any(|(id, was)| *was && !after.contains_key(id));
+    let mut empty = config.empty_allow_lists.iter();
+    empty.find(|id| before.get(id.as_str()).copied().unwrap_or(is_one_gone))
 }
 
 /// Builds the publisher's update from loaded files, and starts fetching their providers' keys.

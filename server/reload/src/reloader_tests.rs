@@ -92,13 +92,14 @@ fn the_same_content_replaces_nothing() {
 fn emptied_allow_list_is_refused() {
     let mut fixture = Fixture::new();
     for (keys, is_refused) in [
-        ("allow_from: []", false),
-        ("allow_from: [10.0.0.0/8]", false),
-        ("allow_from: []", true),
-        ("", false),
-        ("allow_from: []", false),
+        ("id: a, allow_from: []", false),
+        ("id: a, allow_from: [10.0.0.0/8]", false),
+        ("id: a, allow_from: []", true),
+        ("id: b, allow_from: []", true),
+        ("id: a", false),
+        ("id: b, allow_from: []", false),
     ] {
-        fixture.write("tollgate.yaml", &format!("routes: [{{id: a, auth: none, {keys}}}]"));
+        fixture.write("tollgate.yaml", &format!("routes: [{{auth: none, {keys}}}]"));
         assert_eq!(fixture.reload().error.is_some(), is_refused, "{keys}");
     }
 }
