@@ -22,7 +22,7 @@ impl ColdStartReporter {
         metrics::count_cold_start();
         let active = decider.active();
         let limits_spent = active.limits.limits().filter(|(_, limit)| begins_spent(limit)).count();
-        log!(events::COLD_START, limits_spent, "starting with an empty counter store");
+        log!(events::COLD_START, limits_spent, "starting with empty short-term counters");
     }
 }
 
