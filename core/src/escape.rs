@@ -17,8 +17,8 @@ const DEL: u8 = 0x7f;
 ///
 /// C0 controls stay: the serializer has escaped those in strings, and the others are layout.
 pub fn serialized(document: &[u8]) -> Cow<'_, [u8]> {
-    // Both scans read a word at a time, and nearly every log line ends here.
-    if document.is_ascii() && !document.contains(&DEL) {
+    // Nearly every log line ends here. No short circuit, so that this vectorizes.
+    if document.iter().fold(0, |highest, byte| highest.max(*byte)) < DEL {
         return Cow::Borrowed(document);
     }
     let mut escaped = String::with_capacity(document.len());

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{EXPECT, HOST};
+use http::header::HOST;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, Uri};
 use tollgate_runtime::boxed::out_of_line;
 
@@ -240,7 +240,9 @@ pub(crate) fn set_identity_headers(
     remove: &[HeaderName],
 ) {
     remove_if(headers, |name| {
-        name == EXPECT || allowed.reserved.contains(name) || remove.iter().any(|one| *one == name)
+        name == "expect"
+            || allowed.reserved.contains(name)
+            || remove.iter().any(|one| one.as_str() == name)
     });
     for (name, value) in &allowed.set {
         headers.insert(name, value.clone());

@@ -18,8 +18,8 @@ use hyper::service::HttpService;
 use crate::framing::{FramingState, HEADERS_MAX};
 use crate::response::ResponseBody;
 
-/// Connections of one core that keep their buffers between requests: about 4 MiB.
-pub(crate) const WARM_MAX: usize = 256;
+/// Connections of one core that keep their buffers between requests: about 2 MiB.
+pub(crate) const WARM_MAX: usize = 128;
 
 /// hyper's buffer space for the bytes after a head.
 const BUFFER_BYTES: usize = 32 * 1024;

@@ -22,11 +22,18 @@ use crate::header_value::value;
 /// Removes matching headers. Requests have few headers and usually no match, so a scan is cheaper
 /// than lookups.
 pub(crate) fn remove_if(headers: &mut HeaderMap, should_remove: impl Fn(&str) -> bool) {
-    let mut matches = headers.keys().filter(|name| should_remove(name.as_str())).cloned();
-    let Some(first) = matches.next() else { return };
     // One match, such as a credential, needs no allocation.
-    let others: Vec<_> = matches.collect();
-    for name in [first].into_iter().chain(others) {
+    let (mut first, mut others) = (None, Vec::new());
+    for name in headers.keys() {
+        match (should_remove(name.as_str()), &first) {
+            (false, _) => {}
+            (true, None) => first = Some(name.clone()),
+            (true, Some(_)) => others.push(name.clone()),
+        }
+    }
+    let Some(first) = first else { return };
+    headers.remove(first);
+    for name in others {
         headers.remove(name);
     }
 }
