@@ -121,7 +121,8 @@ fn start_and_serve(
     let stored = stored.flatten();
     // Dropped at a failed start too, which then saves the counters again.
     let files = stored.as_ref().map(StoredCounters::maintain).transpose()?;
-    let is_restored = stored.as_ref().is_some_and(|stored| stored.is_restored);
+    // A standalone edge has no counters that could be missing.
+    let may_start_cold = role == Role::Node && !stored.as_ref().is_some_and(|it| it.is_restored);
     let secret = key_secret(joined.as_ref(), stored.as_ref())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
@@ -157,20 +158,25 @@ fn start_and_serve(
         routes,
         inherited,
         early_exit,
-        is_restored,
+        may_start_cold,
     };
     let result = runtime.block_on(serve(&config, start, sockets, decider, metrics, reload));
     // A read of a file that hangs must not keep the process.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     // All calls have been answered.
     drop(files);
-    joined.into_iter().for_each(ClusterHandle::shutdown);
-    single_node.into_iter().for_each(SingleNode::shutdown);
-    finish(result, otlp)
+    finish(result, joined, single_node, otlp)
 }
 
-/// Reports the end of a process that has saved or handed over all that it had.
-fn finish(is_removed: anyhow::Result<bool>, otlp: Option<Exporter>) -> anyhow::Result<()> {
+/// Stops the stores, and reports the end of the process.
+fn finish(
+    is_removed: anyhow::Result<bool>,
+    joined: Option<ClusterHandle>,
+    single_node: Option<SingleNode>,
+    otlp: Option<Exporter>,
+) -> anyhow::Result<()> {
+    joined.into_iter().for_each(ClusterHandle::shutdown);
+    single_node.into_iter().for_each(SingleNode::shutdown);
     if is_removed.is_ok() {
         log!(events::DRAINED, "shutdown complete");
     }

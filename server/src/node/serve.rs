@@ -75,8 +75,8 @@ pub(super) struct Startup {
     pub(super) inherited: Option<InheritedSockets>,
     /// Handles signals until serving starts.
     pub(super) early_exit: EarlyExit,
-    /// Whether a single node has the counters of its last run.
-    pub(super) is_restored: bool,
+    /// False for a single node that has the counters of its last run.
+    pub(super) may_start_cold: bool,
 }
 
 /// Serves until the drain ends. True if the cluster has removed this member.
@@ -133,8 +133,6 @@ pub(super) async fn serve(
     let accepting = acceptors.accept(decide, http, edge, shutdown.callers.watch());
     let (cluster, registry, node) = (start.cluster.as_deref(), &*start.registry, &config.node);
     let ticker = Ticker::new(&decider, cluster, registry, &acceptors, &health, state);
-    // A standalone edge has no counters that could be missing.
-    let may_start_cold = start.role == Role::Node && !start.is_restored;
     let result = async {
         let drain = shutdown.run(&mut signals, &health, cluster, node, &acceptors, hot_restart);
         tokio::try_join!(accepting, drain)?;
@@ -143,7 +141,7 @@ pub(super) async fn serve(
     tokio::select! {
         result = result => result?,
         result = accept_operators(&acceptors, admin, shutdown.handed_over.watch()) => result?,
-        () = ticker.run(may_start_cold, &shutdown.removed) => {}
+        () = ticker.run(start.may_start_cold, &shutdown.removed) => {}
         // In the ticker's task, so that a hung ledger stops it too.
         () = systemd::feed_watchdog() => {}
         () = disk_space::watch(disk_space::data_dir(config, start.role, &start.name)) => {}
