@@ -2,8 +2,11 @@
 
 use std::process::ExitCode;
 
-use tollgate_allocator as _;
 use tollgate_cli::{Cli, print_error, run};
+
+/// Fewer cycles and less memory per call than the system's allocator: see docs/adr/dependencies.md.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let commit = option_env!("TOLLGATE_BUILT_COMMIT");

@@ -34,7 +34,6 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
     ("json", Only(&["core"])),
     ("usage", Only(&["core"])),
     ("edge", Only(&["core", "http", "json", "runtime", "usage"])),
-    ("allocator", Only(&[])),
     ("testing", Only(&[])),
     ("admin-api", Only(&["auth", "core", "runtime"])),
     ("telemetry", Only(&["auth", "core", "edge", "proto", "runtime"])),
@@ -80,8 +79,7 @@ const ALLOWED_DEPS: &[(&str, Allowed)] = &[
         "telemetry", "testing",
     ])),
     ("server", Only(&[
-        "acme", "admin", "admin-api", "allocator",
-        "auth", "cli", "cluster", "config", "core", "edge", "edge-host",
+        "acme", "admin", "admin-api", "auth", "cli", "cluster", "config", "core", "edge", "edge-host",
         "http", "listen", "nodes", "otlp", "proto", "raft", "registry", "reload", "runtime", "service",
         "telemetry", "testing",
     ])),
