@@ -5,25 +5,25 @@ introduction: |
 
   `cargo xtask codegen` generates this page from [the table](../../tests/matrix/differences.yaml) by which the tests compare deployments.
 
-  Deployments with a *yes* give the same response and spend the same counters. The first three columns use Tollgate's [edge](../edge.md). Forward auth has the same restrictions without an agent. Other pages cover [open streams](../edge.md#open-streams) and [outages](../operations.md#failure-behaviour).
+  Deployments with a *yes* give the same response and spend the same counters. The first three columns use Tollgate's [edge](../concepts/edge.md). Forward auth has the same restrictions without an agent. Other pages cover [open streams](../concepts/edge.md#open-streams) and [outages](../operations/failures.md#failure-behaviour).
 
 deployments:
   node: single node
-  cluster: "[cluster](../cluster.md)"
-  edge: "[standalone edge](../edge.md#standalone-edge)"
-  envoy: "[Envoy's ext_authz](../proxies.md#envoy-ext_authz)"
-  ext_proc: "[Envoy's ext_proc](../ext-proc.md)"
-  agent: "[agent](../leases.md#the-agent) with forward auth"
-  authorize: "[`Authorize`](../from-code.md)"
-  api: "[decision API](../api.md)"
+  cluster: "[cluster](../operations/cluster.md)"
+  edge: "[standalone edge](../guides/standalone-edge.md)"
+  envoy: "[Envoy's ext_authz](../guides/envoy.md#ext_authz)"
+  ext_proc: "[Envoy's ext_proc](../guides/envoy.md#ext_proc)"
+  agent: "[agent](../concepts/leases.md#the-agent) with forward auth"
+  authorize: "[`Authorize`](../start/from-code.md)"
+  api: "[decision API](../guides/decision-api.md)"
 
 features:
   - id: routes
-    title: "[routes](../routes.md), credentials and policies"
+    title: "[routes](../concepts/routes.md), credentials and policies"
     except:
       api: {text: "no: the caller names the limit and its values"}
   - id: tiers
-    title: tiers, and a [client's own quota](../customers.md#client-records)
+    title: tiers, and a [client's own quota](../concepts/billing.md#client-records)
   - id: key_quotas
     title: an API key's own quota, a quota from a claim, and a route's `tiers`
     except:
@@ -31,19 +31,19 @@ features:
   - id: atomic
     title: several limits, of which a denial spends none
   - id: credits
-    title: "[credits and usage history](../quotas.md)"
+    title: "[credits and usage history](../concepts/billing.md)"
   - id: overflow
-    title: "[`else`](../plans.md#beyond-the-allowance), which spends a second limit beyond the first"
+    title: "[`else`](../concepts/billing.md#beyond-the-allowance), which spends a second limit beyond the first"
     except:
       api: *skipped
   - id: spellings
-    title: one counter for all [spellings](../counting.md#values-in-the-decision-api) of a value
+    title: one counter for all [spellings](keys.md#values-in-the-decision-api) of a value
   - id: conditions
-    title: "[`when` and `exempt`](../counting.md#conditions)"
+    title: "[`when` and `exempt`](../concepts/limits.md#counters)"
     except:
       api: {text: ignored, expect: {status: 429}}
   - id: denial_status
-    title: a limit's [`status` and `message`](../counting.md#the-response-to-a-denial)
+    title: a limit's [`status` and `message`](../guides/limit-recipes.md#protect-the-backend-with-503)
     observations: [error]
     except:
       api: {text: 429 with the verdict, expect: {status: 429}}
@@ -56,12 +56,12 @@ features:
     except:
       api: {text: 429 by the limit `blocked`, expect: {status: 429, quota: {blocked: 0}}}
   - id: x_headers
-    title: "[`X-RateLimit-*`](../limits.md#response-headers) beside `RateLimit`"
+    title: "[`X-RateLimit-*`](../concepts/limits.md#response-headers) beside `RateLimit`"
     observations: [x-ratelimit-limit, x-ratelimit-remaining, x-ratelimit-reset]
     except:
       api: *skipped
   - id: body_values
-    title: counting by the [request body](../bodies.md); ext_authz needs `with_request_body`
+    title: counting by the [request body](keys.md#request-bodies); ext_authz needs `with_request_body`
     except:
       agent: &no_body {text: 503 (`value_unavailable`), expect: {status: 503}}
   - id: body_rules
@@ -70,18 +70,18 @@ features:
       agent: *no_body
       api: *skipped
   - id: queues
-    title: "[queues](../limits.md#queue-requests); with ext_authz, within the call's timeout"
+    title: "[queues](../concepts/limits.md#queue-requests); with ext_authz, within the call's timeout"
     except:
       agent: {text: 429 unless a hit is free}
       api: {text: with `max_wait_seconds`}
   - id: holds
-    title: "[concurrency limits](../concurrency.md) and [costs from the response](../costs.md)"
+    title: "[concurrency limits](../concepts/limits.md#concurrency) and [costs from the response](../concepts/billing.md#costs-from-the-response)"
     except:
-      envoy: {text: "503 without [more filters](../proxies.md#concurrency-and-budgets-behind-envoy)", expect: {status: 503}}
+      envoy: {text: "503 without [more filters](../guides/envoy.md#concurrency-and-costs-without-ext_proc)", expect: {status: 503}}
       agent: {text: 503 (`end_not_reported`), expect: {status: 503}}
       api: {text: with reservations}
   - id: ends
-    title: a [charge](../costs.md#the-charge) that depends on the request's end; ext_authz needs those filters
+    title: a [charge](../concepts/billing.md#the-charge) that depends on the request's end; ext_authz needs those filters
     except:
       agent: *skipped
       api: &committed {text: the caller commits it}
@@ -145,13 +145,13 @@ features:
       agent: *skipped
       api: {text: a reservation expires unspent}
   - id: show_quotas
-    title: "[`show_quotas`](../customers.md#let-customers-see-their-usage)"
+    title: "[`show_quotas`](../guides/sell-plans.md#let-customers-see-their-usage)"
     except:
       envoy: {text: as `quotas` in the filter's metadata}
       agent: *skipped
       api: {text: with `Peek`}
   - id: dot_segments
-    title: "[resolving](../routes.md#path-normalization) `..` and `//` in paths"
+    title: "[resolving](../concepts/routes.md#path-normalization) `..` and `//` in paths"
     except:
       envoy: {text: 400 without `normalize_path` and `merge_slashes`, expect: {status: 400}}
       agent: &invalid {text: "400", expect: {status: 400}}
@@ -166,7 +166,7 @@ features:
       authorize: *not_found
       api: *skipped
   - id: edge_replies
-    title: CORS, `max_body_size` and [composed routes](../compose.md)
+    title: CORS, `max_body_size` and [composed routes](../guides/compose.md)
     except:
       envoy: *skipped
       ext_proc: *skipped
@@ -196,7 +196,7 @@ features:
       authorize: *skipped
       api: *skipped
   - id: calls
-    title: "[reservations](../api.md#reservations) and [idempotency keys](../api.md#retries-and-deadlines)"
+    title: "[reservations](../guides/decision-api.md#reservations) and [idempotency keys](../guides/decision-api.md#retries-and-deadlines)"
     except:
       edge: &at_nodes {text: call a node}
       envoy: *at_nodes
