@@ -29,7 +29,7 @@ async fn idle_node_uses_little_memory() -> anyhow::Result<()> {
 #[tokio::test]
 async fn idle_connection_gives_up_its_buffers() -> anyhow::Result<()> {
     let routes = "routes: [{id: a, auth: none, direct_response: {body: ok}}]";
-    let mut node = Tollgate::builder().node("workers: 1").sections(routes).edge("").start().await?;
+    let mut node = Tollgate::builder().sections(routes).edge("").start().await?;
     let (mut streams, mut held) = (Vec::new(), Vec::new());
     // The first batch fills the slots of the connections that keep their buffers.
     for _ in 0..2 {

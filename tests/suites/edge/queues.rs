@@ -107,15 +107,17 @@ async fn shutdown_responds_to_waiting_requests() -> anyhow::Result<()> {
 async fn client_that_leaves_is_dropped() -> anyhow::Result<()> {
     // More than the edge reads together with the head.
     let data = "x".repeat(100_000);
-    leave_queue(&format!("content-length: 100000\r\n\r\n{data}")).await?;
-    leave_queue("\r\n\r\n").await?;
-    leave_queue("content-length: 1\r\n\r\nxGET / HTTP/1.1\r\nhost: shop\r\n\r\n").await?;
-    leave_queue(&format!("content-length: 2000000\r\n\r\n{data}")).await?;
-    leave_queue(&format!("transfer-encoding: chunked\r\n\r\n186a0\r\n{data}\r\n0\r\n\r\n")).await
+    leave_queue(&format!("content-length: 100000\r\n\r\n{data}"), 499).await?;
+    leave_queue("\r\n\r\n", 499).await?;
+    leave_queue("content-length: 1\r\n\r\nxGET / HTTP/1.1\r\nhost: shop\r\n\r\n", 499).await?;
+    // A body that ends early is invalid.
+    leave_queue(&format!("content-length: 2000000\r\n\r\n{data}"), 400).await?;
+    leave_queue(&format!("transfer-encoding: chunked\r\n\r\n186a0\r\n{data}\r\n0\r\n\r\n"), 499)
+        .await
 }
 
 /// Queues a request whose head ends with `rest`, and disconnects.
-async fn leave_queue(rest: &str) -> anyhow::Result<()> {
+async fn leave_queue(rest: &str, status: u16) -> anyhow::Result<()> {
     let upstream = Upstream::start().await?;
     let node = Tollgate::builder().sections(&sections("{rate: 1/min, wait: 1m}", &upstream));
     let node = node.edge("access_log: access.log").start().await?;
@@ -133,7 +135,7 @@ async fn leave_queue(rest: &str) -> anyhow::Result<()> {
         line.map_or(Probe::NotYet(log), Probe::Ready)
     });
     let line = line.await?;
-    ensure!(line["status"] == 499 && line["queued_ms"].as_f64() <= Some(60_000.0), "{line}");
+    ensure!(line["status"] == status && line["queued_ms"].as_f64() <= Some(60_000.0), "{line}");
     ensure!(upstream.received() == 1);
     Ok(())
 }
