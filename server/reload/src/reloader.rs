@@ -276,10 +276,13 @@ impl Reloader {
 
     /// Until a restart, a changed listener is as open as it was at the start.
     fn keep_listener_warnings(&self, warnings: &mut Vec<String>) {
-        let is_pending = |path: &str| self.warned.iter().any(|key| key.starts_with(path));
-        for issue in &self.node.config.warnings {
+        fn listener(key: &str) -> Option<&str> {
+            key.strip_prefix("listeners.")?.split('.').next()
+        }
+        let changed: Vec<_> = self.warned.iter().filter_map(|key| listener(key)).collect();
+        for issue in &self.node.config.deployment_warnings {
             let is_listed = warnings.iter().any(|line| line.contains(&issue.message));
-            if issue.path.starts_with("listeners.") && is_pending(&issue.path) && !is_listed {
+            if listener(&issue.path).is_some_and(|name| changed.contains(&name)) && !is_listed {
                 warnings.push(issue.to_line());
             }
         }

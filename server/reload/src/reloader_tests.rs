@@ -162,9 +162,11 @@ fn open_listener_is_reported_until_restart() {
     let mut fixture = Fixture::new();
     let open = "listeners: {grpc: {address: '192.0.2.1:8081'}}";
     fixture.reloader.node.config = Config::parse("a.yaml", open, "".as_ref()).unwrap();
-    fixture.write("tollgate.yaml", "listeners: {grpc: {address: '127.0.0.1:8081'}}");
-    let warnings = &fixture.reload().warnings;
-    assert!(warnings.iter().any(|it| it.contains("192.0.2.1")), "{warnings:?}");
+    for closed in ["'127.0.0.1:8081'", "'192.0.2.1:8081', allow_from: [10.0.0.0/8]"] {
+        fixture.write("tollgate.yaml", &format!("listeners: {{grpc: {{address: {closed}}}}}"));
+        let warnings = &fixture.reload().warnings;
+        assert!(warnings.iter().any(|it| it.contains("192.0.2.1")), "{warnings:?}");
+    }
 }
 
 #[test]
