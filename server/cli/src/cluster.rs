@@ -66,8 +66,8 @@ fails or is interrupted, and `tollgate cluster add` cancels it.
 If two members remain with `cluster.durability: memory`, restarting either one
 stops the cluster. Add a third member first.
 
-A removed host still has the cluster's secret. See `docs/operations/cluster.md` if you no
-longer trust that host.
+A removed host still has the cluster's secret. See `docs/operations/cluster.md`
+if you no longer trust that host.
 
 Examples:
   tollgate cluster remove d --dry-run

@@ -45,8 +45,8 @@ The node logs `file_not_read` if it skips an existing file. A binary named
 
 `--recover-from` replaces the node's data, and keeps the old files. A cluster
 member bootstraps a new cluster, which the others join with empty directories.
-A restart with the same flag does not restore again. `docs/operations/backup.md` has the
-steps.
+A restart with the same flag does not restore again.
+`docs/operations/backup.md` has the steps.
 
 The node creates its admin socket, with mode 0600, at `$TOLLGATE_ADMIN_SOCKET`,
 else `$XDG_RUNTIME_DIR/tollgate.sock`, else `/tmp/tollgate-UID/admin.sock`. It

@@ -351,7 +351,11 @@ fn a_status_has_its_fields() {
                     listeners[].tls.acme.hosts listeners[].tls.acme.missing_hosts \
                     listeners[].tls.acme.renew_at listeners[].tls.acme.retry_at \
                     listeners[].tls.is_expired listeners[].tls.not_after \
-                    listeners[].tls.refused pid ready route_mismatches \
+                    listeners[].tls.refused peer_certificate peer_certificate.acme \
+                    peer_certificate.acme.error peer_certificate.acme.hosts \
+                    peer_certificate.acme.missing_hosts peer_certificate.acme.renew_at \
+                    peer_certificate.acme.retry_at peer_certificate.is_expired \
+                    peer_certificate.not_after peer_certificate.refused pid ready route_mismatches \
                     route_mismatches[].edge route_mismatches[].last_at \
                     route_mismatches[].requests route_mismatches[].route troubles \
                     uptime_seconds version";

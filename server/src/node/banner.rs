@@ -31,7 +31,8 @@ Try these requests in another terminal:
 More to try (JWTs, aggregation, the decision API, a canary rollout):
   curl http://{edge}/tour
 
-To protect your own API, run `tollgate init` and read docs/start/protect-an-api.md.
+To protect your own API, run `tollgate init` and read
+docs/start/protect-an-api.md.
 "
     )
 }

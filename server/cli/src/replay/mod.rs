@@ -25,8 +25,8 @@ Apache, Envoy's default format, and JSON lines. It recognizes the format and
 gzip by itself, and merges several logs by time. It needs no node or secret.
 
 For each limit it prints the denials, the callers' peaks, and the smallest
-number that would deny 1%, 0.1% and none of the callers. `docs/guides/choose-a-limit.md`
-explains what a log cannot show.
+number that would deny 1%, 0.1% and none of the callers.
+`docs/guides/choose-a-limit.md` explains what a log cannot show.
 
 Examples:
   tollgate replay access.log
