@@ -285,6 +285,23 @@ fn tls() -> TlsView {
     TlsView { not_after: text(), is_expired: true, refused: some(), acme: Some(acme) }
 }
 
+const STATUS_FIELDS: &str = "\
+    config config.domains config.failed_at config.failure config.hash config.limits \
+    config.loaded_at config.loads_failed config.loads_ok config.server config.server.connected \
+    config.server.failure config.server.since config.source config.warnings draining ledger \
+    ledger.bytes ledger.bytes_max ledger.durable ledger.durable_bytes ledger.durable_max \
+    ledger.evicted ledger.evicted_over_limit ledger.expired ledger.keys ledger.keys_max \
+    ledger.refused listeners listeners[].address listeners[].connections \
+    listeners[].connections_max listeners[].name listeners[].tls listeners[].tls.acme \
+    listeners[].tls.acme.error listeners[].tls.acme.hosts listeners[].tls.acme.missing_hosts \
+    listeners[].tls.acme.renew_at listeners[].tls.acme.retry_at listeners[].tls.is_expired \
+    listeners[].tls.not_after listeners[].tls.refused peer_certificate peer_certificate.acme \
+    peer_certificate.acme.error peer_certificate.acme.hosts peer_certificate.acme.missing_hosts \
+    peer_certificate.acme.renew_at peer_certificate.acme.retry_at peer_certificate.is_expired \
+    peer_certificate.not_after peer_certificate.refused pid ready route_mismatches \
+    route_mismatches[].edge route_mismatches[].last_at route_mismatches[].requests \
+    route_mismatches[].route troubles uptime_seconds version";
+
 #[test]
 fn a_status_has_its_fields() {
     let listener = ListenerView {
@@ -339,27 +356,7 @@ fn a_status_has_its_fields() {
         nodes: Vec::new(),
         ledger,
     };
-    let expected = "config config.domains config.failed_at config.failure config.hash \
-                    config.limits config.loaded_at config.loads_failed config.loads_ok \
-                    config.server config.server.connected config.server.failure \
-                    config.server.since config.source config.warnings draining ledger ledger.bytes \
-                    ledger.bytes_max ledger.durable ledger.durable_bytes ledger.durable_max \
-                    ledger.evicted ledger.evicted_over_limit ledger.expired \
-                    ledger.keys ledger.keys_max ledger.refused listeners listeners[].address \
-                    listeners[].connections listeners[].connections_max listeners[].name \
-                    listeners[].tls listeners[].tls.acme listeners[].tls.acme.error \
-                    listeners[].tls.acme.hosts listeners[].tls.acme.missing_hosts \
-                    listeners[].tls.acme.renew_at listeners[].tls.acme.retry_at \
-                    listeners[].tls.is_expired listeners[].tls.not_after \
-                    listeners[].tls.refused peer_certificate peer_certificate.acme \
-                    peer_certificate.acme.error peer_certificate.acme.hosts \
-                    peer_certificate.acme.missing_hosts peer_certificate.acme.renew_at \
-                    peer_certificate.acme.retry_at peer_certificate.is_expired \
-                    peer_certificate.not_after peer_certificate.refused pid ready route_mismatches \
-                    route_mismatches[].edge route_mismatches[].last_at \
-                    route_mismatches[].requests route_mismatches[].route troubles \
-                    uptime_seconds version";
-    assert_eq!(fields(&status), expected);
+    assert_eq!(fields(&status), STATUS_FIELDS);
 }
 
 #[test]
