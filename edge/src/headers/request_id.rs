@@ -43,29 +43,52 @@ impl IdGenerator {
         let version = 0x7 << 76;
         let variant = 0b10 << 62;
         let below = random & !(0xf << 76) & !(0b11 << 62) & ((1 << 80) - 1);
-        let digits = hex::<32>(millis << 80 | version | variant | below);
+        let digits = hex(millis << 80 | version | variant | below);
         let mut text = [b'-'; 36];
-        for (at, part) in [(0, 0..8), (9, 8..12), (14, 12..16), (19, 16..20), (24, 20..32)] {
-            let length = part.len();
-            text[at..at + length].copy_from_slice(&digits[part]);
-        }
+        text[..8].copy_from_slice(&digits[..8]);
+        text[9..13].copy_from_slice(&digits[8..12]);
+        text[14..18].copy_from_slice(&digits[12..16]);
+        text[19..23].copy_from_slice(&digits[16..20]);
+        text[24..].copy_from_slice(&digits[20..]);
         value(text)
     }
 }
 
-/// The last hexadecimal digits of a number, in lower case; `COUNT` is even.
-pub(super) fn hex<const COUNT: usize>(number: u128) -> [u8; COUNT] {
-    let mut digits = [0; COUNT];
-    for (pair, byte) in digits.rchunks_exact_mut(2).zip(number.to_le_bytes()) {
-        pair.copy_from_slice(
-            &[byte >> 4, byte & 0xf].map(|digit| b"0123456789abcdef"[usize::from(digit)]),
-        );
+/// The hexadecimal digits of a number, in lower case.
+#[inline]
+pub(super) fn hex(number: u128) -> [u8; 32] {
+    let mut digits = [0; 32];
+    for (eight, shift) in digits.chunks_exact_mut(8).zip([96, 64, 32, 0]) {
+        eight.copy_from_slice(&hex_word((number >> shift) as u32));
     }
     digits
+}
+
+/// Converts eight digits at once: a processor stalls if it reads as a word what it wrote as bytes.
+const fn hex_word(number: u32) -> [u8; 8] {
+    const ONES: u64 = 0x0101_0101_0101_0101;
+    let halves = ((number as u64) << 16 | number as u64) & 0x0000_ffff_0000_ffff;
+    let bytes = (halves << 8 | halves) & 0x00ff_00ff_00ff_00ff;
+    let nibbles = (bytes << 4 | bytes) & (0x0f * ONES);
+    let letters = (nibbles + 6 * ONES) >> 4 & ONES;
+    (nibbles + b'0' as u64 * ONES + letters * (b'a' - b'9' - 1) as u64).to_be_bytes()
 }
 
 /// Whether an incoming ID is safe to put in logs and headers unescaped.
 pub(crate) fn is_valid_id(value: &HeaderValue) -> bool {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
     (1..=ID_BYTES_MAX).contains(&value.len()) && value.as_bytes().iter().all(is_allowed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hex_equals_the_standard_format() {
+        let ids = IdGenerator::new([7; 16]);
+        for number in (0..1000).map(|_| ids.random()).chain([0, u128::MAX]) {
+            assert_eq!(hex(number), format!("{number:032x}").as_bytes());
+        }
+    }
 }

@@ -39,13 +39,23 @@ fn trace_id(headers: &HeaderMap) -> Option<[u8; ID_BYTES]> {
 
 /// The digits of a UUID.
 fn from_request_id(name: &HeaderValue) -> Option<[u8; ID_BYTES]> {
-    let (mut id, mut count) = ([0; ID_BYTES], 0);
-    for byte in name.as_bytes().iter().filter(|byte| **byte != b'-') {
-        *id.get_mut(count)? = *byte;
-        count += 1;
+    let mut id = [0; ID_BYTES];
+    match <&[u8; 36]>::try_from(name.as_bytes()) {
+        // The usual form is copied by words.
+        Ok(text) if [text[8], text[13], text[18], text[23]] == *b"----" => {
+            id[..8].copy_from_slice(&text[..8]);
+            id[8..12].copy_from_slice(&text[9..13]);
+            id[12..16].copy_from_slice(&text[14..18]);
+            id[16..20].copy_from_slice(&text[19..23]);
+            id[20..].copy_from_slice(&text[24..]);
+        }
+        _ => {
+            let digits = name.as_bytes().iter().filter(|byte| **byte != b'-');
+            id = digits.copied().collect::<Vec<_>>().try_into().ok()?;
+        }
     }
     // No short circuit, so that this vectorizes.
-    (count == ID_BYTES && id.iter().fold(true, |all, byte| all & is_digit(byte))).then_some(id)
+    id.iter().fold(true, |all, byte| all & is_digit(byte)).then_some(id)
 }
 
 const fn is_digit(byte: &u8) -> bool {

@@ -21,6 +21,7 @@ use tollgate_telemetry::metrics;
 use super::budgeted_stream::BudgetedStream;
 use super::cert_reload::CertReloader;
 use super::handshake_error::describe_error;
+use super::joined_write::poll_write_joined;
 use super::managed::ManagedCert;
 use super::peer_certificate::PeerCertificate;
 use super::pem::PemError;
@@ -342,7 +343,7 @@ impl AsyncWrite for MaybeTlsStream {
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
+            Self::Plain(stream) => poll_write_joined(stream, cx, parts),
             Self::Tls(stream, info) => {
                 info.check_revocation(stream)?;
                 Pin::new(stream).poll_write_vectored(cx, parts)

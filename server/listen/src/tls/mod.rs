@@ -17,6 +17,7 @@ mod client;
 mod cluster_peer;
 mod crl;
 mod handshake_error;
+mod joined_write;
 mod managed;
 mod peer_certificate;
 pub mod pem;
