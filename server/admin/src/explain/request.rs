@@ -133,7 +133,7 @@ async fn explain_decision(
     Ok(apply_limits(decider, &ledger, explained, limits))
 }
 
-/// What a counter's row cannot show.
+/// Returns a note if the real decision on this counter may differ from its preview.
 fn uncertainty(active: &ActiveConfig, counter: &PreviewedCounter) -> Option<String> {
     let PreviewedCounter { limit: name, quota, is_over, is_shadow, .. } = counter;
     if quota.values_max > 0 {
