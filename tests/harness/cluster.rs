@@ -59,8 +59,6 @@ pub struct ClusterOptions<'a> {
     pub http_keys: &'a str,
     /// Whether the nodes connect over links that can fail: [`Cluster::links`].
     pub has_links: bool,
-    /// Whether the decide listener of a node that starts again has the port that it had before.
-    pub has_fixed_decide: bool,
     /// Whether to write files for [`SPARES`] too, with three replicas. The nodes are in three zones
     /// in turn, and only the files of the spares list them.
     pub has_spares: bool,
@@ -336,7 +334,18 @@ impl Cluster {
         config_file(self.dir.path(), name)
     }
 
-    /// Replaces `from` by `to` in that file. A node that runs reads it again.
+    /// The text of a running node's file, without the ports of its decision listeners.
+    ///
+    /// # Errors
+    /// When the node or its file is gone.
+    pub fn config_for_another(&self, name: &str) -> anyhow::Result<String> {
+        let node = self.nodes.iter().find(|node| node.name == name).context("no such node")?;
+        let text = std::fs::read_to_string(self.config_file(name))?;
+        let own = [node.addresses().decide, node.addresses().http];
+        Ok(own.iter().fold(text, |text, it| text.replace(&format!("{it}\""), "127.0.0.1:0\"")))
+    }
+
+    /// Replaces `from` by `to` in a node's file. A node that runs reads it again.
     ///
     /// # Errors
     /// When the file has no `from`, or cannot be written.

@@ -1,10 +1,8 @@
 //! The configuration files and certificates of a cluster's nodes.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::Path;
-
-use anyhow::Context as _;
 
 use crate::certificates::{IssuedCert, SanType, TestCa};
 use crate::cluster::{ClusterOptions, NAMES, SECRET, SPARES, TLS_KEY};
@@ -54,17 +52,16 @@ pub(crate) fn write_files(
         if options.has_spares {
             more.push_str(&format!("  replicas: 3\n  zone: zone-{}\n", index % NAMES.len()));
         }
-        let mut decide = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        if options.has_fixed_decide {
-            held.push(HeldPort::any()?);
-            decide = held.last().context("no port")?.address()?;
-        }
+        // Callers keep calling a node that is down, and must not reach another test's node.
+        let ports = [HeldPort::any()?, HeldPort::any()?];
+        let (decide, http) = (ports[0].address()?, ports[1].address()?);
+        held.extend(ports);
         let listed = if index < NAMES.len() { NAMES.len() } else { members.len() };
         let members = members[..listed].concat();
         // Released binaries read this file too, so it uses the key names that they know.
         let config = format!(
             "node: {{workers: {workers}, drain_notice: 0s}}\n\
-             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"127.0.0.1:0\"{http_keys}}}\n  \
+             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"{http}\"{http_keys}}}\n  \
              admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
              cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{keys}  members:\n{members}\
              ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"

@@ -75,7 +75,6 @@ impl Event {
             limits: LIMITS,
             sections: &sections,
             has_links: self == Self::LeaderIsolated,
-            has_fixed_decide: true,
             ..ClusterOptions::default()
         };
         let cluster = Cluster::start_with_options(plan).await?;

@@ -35,7 +35,7 @@ async fn start(port: &HeldPort, faults: Option<FaultInjector>) -> anyhow::Result
         ..ClusterOptions::default()
     };
     let cluster = Cluster::start_with_options(options).await?;
-    let listed = fs::read_to_string(cluster.config_file("a"))?;
+    let listed = cluster.config_for_another("a")?;
     let lines: Vec<_> = listed.lines().filter(|line| !line.starts_with("  listen:")).collect();
     fs::write(cluster.config_file(UNLISTED), lines.join("\n"))?;
     Ok(cluster)

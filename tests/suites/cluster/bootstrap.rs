@@ -80,7 +80,7 @@ async fn duplicate_node_name_is_refused() -> anyhow::Result<()> {
     let leader = cluster.leader(0, "").await?;
     let name = NAMES.into_iter().find(|name| *name != leader).context("one node")?;
     // By the same file but for where it listens, as on another machine.
-    let (config, port) = (fs::read_to_string(cluster.config_file(name))?, HeldPort::any()?);
+    let (config, port) = (cluster.config_for_another(name)?, HeldPort::any()?);
     let listen = config.lines().find(|line| line.trim_start().starts_with("listen:"));
     let own = listen.and_then(|line| line.split('"').nth(1)).context("no address")?;
     let elsewhere = port.address()?.to_string();

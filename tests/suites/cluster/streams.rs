@@ -25,7 +25,6 @@ async fn start(sections: &str) -> anyhow::Result<Cluster> {
         limits: LIMITS,
         sections,
         decide_keys: ", permissions: [agent, edge]",
-        has_fixed_decide: true,
         ..ClusterOptions::default()
     })
     .await

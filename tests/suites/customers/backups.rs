@@ -249,7 +249,6 @@ routes: [{id: open, match: {path: /}, auth: none}]";
         limits: LIMITS,
         sections,
         decide_keys: ", permissions: [agent]",
-        has_fixed_decide: true,
         ..ClusterOptions::default()
     })
     .await?;

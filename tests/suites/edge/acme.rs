@@ -96,7 +96,6 @@ impl Fleet {
             limits: "domain: none\n",
             sections: ROUTES,
             listeners: &listeners,
-            has_fixed_decide: true,
             ..ClusterOptions::default()
         });
         let (cluster, mut edges) = (cluster.await?, Vec::new());

@@ -48,9 +48,7 @@ upstreams:
             model.address, model.other_address
         );
         let options = ClusterOptions { limits: LIMITS, sections: &sections, ..Default::default() };
-        let cluster =
-            Cluster::start_with_options(ClusterOptions { has_fixed_decide: true, keys, ..options })
-                .await?;
+        let cluster = Cluster::start_with_options(ClusterOptions { keys, ..options }).await?;
         wait_level(&cluster, NEW).await?;
         let nodes = Vec::from_iter(cluster.nodes().iter().map(|node| node.addresses().decide));
         let all = Vec::from_iter(nodes.iter().map(ToString::to_string)).join("\", \"");

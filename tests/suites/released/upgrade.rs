@@ -126,7 +126,6 @@ async fn upgrade_cluster(version: &Version, newest_level: u64) -> anyhow::Result
         limits: LIMITS,
         sections: SECTIONS,
         binary: Some(&old),
-        has_fixed_decide: true,
         ..ClusterOptions::default()
     };
     let mut cluster = Cluster::start_with_options(plan).await?;

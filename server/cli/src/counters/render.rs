@@ -145,10 +145,7 @@ pub(super) fn reset_text(Reset { reset, dry_run, released, .. }: &Reset, style: 
     let before = reset.hits.map_or_else(|| "unknown".to_owned(), |hits| hits.to_string());
     let mut text = match reset.limit.as_ref().and_then(|limit| limit.window.as_deref()) {
         Some("never") => {
-            format!(
-                "{verb} {label} to its starting balance plus its unspent top-ups\n\
-                 Refunds of earlier charges return no credits after a reset.\n"
-            )
+            format!("{verb} {label} to its starting balance plus its unspent top-ups\n")
         }
         _ => format!("{verb} {label}: {before} -> 0 hits\n"),
     };

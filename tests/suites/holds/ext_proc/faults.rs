@@ -68,7 +68,7 @@ async fn upstream_never_has_a_ninth_request() -> anyhow::Result<()> {
     let model = Model::start().await?;
     let keys = "  data_dir: data\n  durability: os\n";
     let options = ClusterOptions { limits: LIMITS, sections: SECTIONS, ..Default::default() };
-    let options = ClusterOptions { has_fixed_decide: true, keys, ..options };
+    let options = ClusterOptions { keys, ..options };
     let mut cluster = Cluster::start_with_options(options).await?;
     wait_level(&cluster, NEW).await?;
     let nodes = Vec::from_iter(cluster.nodes().iter().map(|node| node.addresses().decide));
