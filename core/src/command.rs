@@ -165,6 +165,8 @@ pub enum Command {
     Reset {
         /// The buckets, each once.
         keys: Vec<Key>,
+        /// Whether a later refund of an earlier charge returns the top-ups that have paid it.
+        keeps_refunds: bool,
     },
     /// Adds credits, or takes them away: [`Reply::ToppedUp`].
     TopUp {

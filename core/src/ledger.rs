@@ -108,8 +108,8 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
             };
             Ok(Reply::Granted(leases.iter().map(renew).collect()))
         }
-        Command::Reset { keys } => {
-            Ok(Reply::Reset(keys.iter().map(|key| reset(state, *key)).collect()))
+        Command::Reset { keys, keeps_refunds } => {
+            Ok(Reply::Reset(keys.iter().map(|key| reset(state, *key, *keeps_refunds)).collect()))
         }
         Command::TopUp { op, grant } => {
             let mut shards = state.lock([op.key]);
@@ -341,12 +341,19 @@ fn update_account(state: &mut impl LedgerState, update: &AccountUpdate) {
 }
 
 /// Removes a bucket, and returns it with its text.
-fn reset(state: &mut impl LedgerState, key: Key) -> Option<(Bucket, Box<str>)> {
+fn reset(
+    state: &mut impl LedgerState,
+    key: Key,
+    keeps_refunds: bool,
+) -> Option<(Bucket, Box<str>)> {
     // A replica's shard takes new bounds when it is locked, so a miss must only read.
     state.read(key, |shard| shard.slot(key).map(drop))??;
     let mut shards = state.lock([key]);
     let shard = shards.shard(key)?;
     let mut previous = shard.slot(key).map(|slot| (slot.bucket.clone(), slot.text.into()));
+    if keeps_refunds {
+        shard.keep_refundable(key);
+    }
     shard.reset(key);
     // The reply must stay small, and nobody reads these from it.
     if let Some((Bucket::Account(account), _)) = &mut previous
@@ -354,6 +361,7 @@ fn reset(state: &mut impl LedgerState, key: Key) -> Option<(Bucket, Box<str>)> {
     {
         account.grants = None;
         account.past_lines = None;
+        account.refundable.clear();
     }
     previous
 }

@@ -74,7 +74,7 @@ fn only_a_reset_lifts_the_ban() {
         ledger.charge(&[ChargeOp { charge: Charge::Refund(9), ..op(0, quota, 0) }]);
         ledger.replica = restore(&ledger.wait(SECOND * 600).replica);
         assert_eq!(ledger.hit(quota, 1).retry_after, Some(SECOND * 3_000));
-        ledger.run(Command::Reset { keys: vec![op(0, quota, 0).key] });
+        ledger.run(Command::Reset { keys: vec![op(0, quota, 0).key], keeps_refunds: true });
         assert!(!ledger.hit(quota, 2).over);
     }
 }

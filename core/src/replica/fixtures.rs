@@ -297,7 +297,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
         1 => numbers.prop_map(|number| Command::Release { id: id(number) }),
         1 => proptest::collection::vec(0..LIMITS, 1..3)
-            .prop_map(|limits| Command::Reset { keys: limits.into_iter().map(key).collect() }),
+            .prop_map(|limits| Command::Reset { keys: limits.into_iter().map(key).collect(), keeps_refunds: false }),
         1 => bound,
         2 => Just(Command::Tick),
     ]

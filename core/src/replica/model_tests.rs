@@ -75,7 +75,7 @@ impl Model {
                 let released = store::release(&mut self.shard, &parts, hold, now);
                 self.close(*id, released)
             }
-            Command::Reset { keys } => {
+            Command::Reset { keys, .. } => {
                 let forgotten = keys.iter().map(|key| {
                     let slot = self.shard.slot(*key)?;
                     let previous = (slot.bucket.clone(), slot.text.into());

@@ -72,6 +72,16 @@ impl Shard {
         }
     }
 
+    /// Lets a durable counter remember its spent top-ups beyond a [reset](Self::reset).
+    pub(crate) fn keep_refundable(&mut self, key: Key) {
+        let now = self.latest();
+        self.accounts.update(key, |bucket| {
+            if let Bucket::Account(account) = bucket {
+                account.keep_refundable(now);
+            }
+        });
+    }
+
     /// Resets the key's bucket; true if there was one.
     pub fn reset(&mut self, key: Key) -> bool {
         let now = self.latest();

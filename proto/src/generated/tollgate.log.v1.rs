@@ -522,6 +522,9 @@ pub struct KeyQuota {
 pub struct Reset {
     #[prost(message, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<Key>,
+    /// Whether counters remember their spent top-ups for later refunds. Requires feature level 22.
+    #[prost(bool, tag = "2")]
+    pub keeps_refunds: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Key {
@@ -904,6 +907,22 @@ pub struct Account {
     /// Zero for lasting credits, and without those of the first top-ups that have none.
     #[prost(fixed64, repeated, tag = "35")]
     pub top_up_expiries: ::prost::alloc::vec::Vec<u64>,
+    /// Requires feature level 22.
+    #[prost(message, repeated, tag = "36")]
+    pub refundable: ::prost::alloc::vec::Vec<Refundable>,
+}
+/// The top-ups that have paid the charges between two times, of which the second is a reset's.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Refundable {
+    #[prost(fixed64, tag = "1")]
+    pub after: u64,
+    #[prost(fixed64, tag = "2")]
+    pub until: u64,
+    #[prost(uint64, tag = "3")]
+    pub lasting: u64,
+    /// See Account.expiring.
+    #[prost(bytes = "vec", tag = "4")]
+    pub expiring: ::prost::alloc::vec::Vec<u8>,
 }
 /// The hits that a counter carries into its running window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

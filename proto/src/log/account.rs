@@ -6,7 +6,7 @@ use prost::Message as _;
 use tollgate_core::bill::Bill;
 use tollgate_core::bucket::{
     Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, Notice,
-    PlainSnapshot, Redating, Rollover, WindowTotal, exact_list,
+    PlainSnapshot, RESETS_MAX, Redating, Refundable, Rollover, WindowTotal, exact_list,
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
@@ -178,6 +178,7 @@ fn write_recent(account: &Account) -> wire::Account {
         granted: account.granted,
         hits_at_top_up: account.hits_at_top_up,
         cleared_at: account.cleared_at.as_nanos(),
+        refundable: account.refundable.iter().map(wire::Refundable::from).collect(),
         day: account.day.0.into(),
         day_hits: account.day_hits,
         notices: account.notices.iter().map(notice).collect(),
@@ -216,6 +217,7 @@ impl TryFrom<wire::Account> for Account {
     fn try_from(mut message: wire::Account) -> Result<Self, MalformedError> {
         if message.top_up_ids.len() != message.top_up_hits.len()
             || message.other_limits.len() != message.other_thresholds.len()
+            || message.refundable.len() > RESETS_MAX
         {
             return Err(InvalidBucketError::Account.into());
         }
@@ -255,6 +257,7 @@ impl TryFrom<wire::Account> for Account {
             granted: message.granted,
             hits_at_top_up: message.hits_at_top_up,
             cleared_at: LogTime::from_nanos(message.cleared_at),
+            refundable: exact_list(message.refundable.into_iter().map(Refundable::from)),
             day: Day(narrow("account.day", message.day)?),
             day_hits: message.day_hits,
             past: (!message.past.is_empty()).then(|| message.past.into()),
@@ -292,6 +295,20 @@ fn read_notice(notice: wire::Notice) -> Result<Notice, MalformedError> {
     };
     let window = required("notice.window", notice.window)?.try_into()?;
     Ok(Notice { at: Wall::from_nanos(notice.at), threshold, window, quota: notice.quota })
+}
+
+impl From<&Refundable> for wire::Refundable {
+    fn from(Refundable { after, until, lasting, expiring }: &Refundable) -> Self {
+        let expiring = expiring.as_deref().unwrap_or_default().to_vec();
+        Self { after: after.as_nanos(), until: until.as_nanos(), lasting: *lasting, expiring }
+    }
+}
+
+impl From<wire::Refundable> for Refundable {
+    fn from(wire::Refundable { after, until, lasting, expiring }: wire::Refundable) -> Self {
+        let (after, until) = (LogTime::from_nanos(after), LogTime::from_nanos(until));
+        Self { after, until, lasting, expiring: (!expiring.is_empty()).then(|| expiring.into()) }
+    }
 }
 
 impl From<WindowTotal> for wire::WindowTotal {

@@ -125,7 +125,10 @@ fn oversized_input_is_refused() {
     let charge = call(Command::Charge { charges, atomicity: Atomicity::Independent });
     assert_eq!(too_many(vec![charge]), ("charges", 1_025, 1_024));
     let keys = vec![Key::from_halves(0, 0); RESET_MAX + 1];
-    assert_eq!(too_many(vec![call(Command::Reset { keys })]), ("keys", 129, 128));
+    assert_eq!(
+        too_many(vec![call(Command::Reset { keys, keeps_refunds: true })]),
+        ("keys", 129, 128)
+    );
     let ticks = vec![call(Command::Tick); CALLS_MAX + 1];
     assert_eq!(too_many(ticks), ("calls", 1_025, 1_024));
     let long = Bytes::from(vec![0; BATCH_BYTES_MAX + 1]);

@@ -132,9 +132,10 @@ impl From<&Command> for Kind {
             Command::Renew { leases } => Self::Renew(wire::Renew {
                 leases: leases.iter().map(wire::LeaseOp::from).collect(),
             }),
-            Command::Reset { keys } => {
-                Self::Reset(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
-            }
+            Command::Reset { keys, keeps_refunds } => Self::Reset(wire::Reset {
+                keys: keys.iter().map(|key| (*key).into()).collect(),
+                keeps_refunds: *keeps_refunds,
+            }),
             Command::TopUp { op, grant } => Self::TopUp(Box::new(wire::TopUp {
                 op: Some((&**op).into()),
                 id: grant.id,
@@ -210,7 +211,8 @@ impl TryFrom<Kind> for Command {
             }
             Kind::Reset(message) => {
                 MalformedError::check_max(RESET_MAX, "keys", message.keys.len())?;
-                Self::Reset { keys: message.keys.into_iter().map(Key::from).collect() }
+                let keys = message.keys.into_iter().map(Key::from).collect();
+                Self::Reset { keys, keeps_refunds: message.keeps_refunds }
             }
             Kind::TopUp(message) => read_top_up(*message)?,
             Kind::UpdateAccounts(message) => {

@@ -90,7 +90,8 @@ impl From<&Reply> for Kind {
                 Self::ToppedUp(wire::Balance { hits, is_repeated })
             }
             Reply::Voided(keys) => {
-                Self::Voided(wire::Reset { keys: keys.iter().map(|key| (*key).into()).collect() })
+                let keys = keys.iter().map(|key| (*key).into()).collect();
+                Self::Voided(wire::Reset { keys, keeps_refunds: false })
             }
             Reply::Done => Self::Done(wire::Done {}),
             Reply::Failed(error) => Self::Failed(write_error(*error).into()),

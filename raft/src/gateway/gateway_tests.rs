@@ -321,7 +321,7 @@ async fn refund_or_reset_invalidates_all_nodes() {
     for (node, call) in [
         (1, each(vec![refund(&charge, 1)])),
         (2, each(vec![refund(&charge, 1)])),
-        (2, Call::new(Command::Reset { keys: vec![charge.key] })),
+        (2, Call::new(Command::Reset { keys: vec![charge.key], keeps_refunds: true })),
     ] {
         while !outcomes(execute(1, each(vec![charge.clone()])).await)[0].over {}
         assert!(!fixture.node(1).denials().is_empty());

@@ -291,7 +291,7 @@ impl Gateway {
             Command::Admit { .. } => self.drive(&call, timing).await,
             Command::UpdateHolds { updates } => Ok(self.update_holds(updates, timing).await),
             Command::Renew { leases } => self.renew(&call, leases, timing).await,
-            Command::Reset { keys } => self.forget(&call, keys, timing).await,
+            Command::Reset { keys, .. } => self.forget(&call, keys, timing).await,
             Command::Void { .. } => self.void(&call, timing).await,
             Command::TopUp { op, .. } => self.top_up(&call, op, timing).await,
             Command::UpdateAccounts { updates } => {

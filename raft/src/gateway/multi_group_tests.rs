@@ -175,7 +175,7 @@ async fn reset_reaches_keys_in_every_group() {
     fixture.node(1).execute(atomic(three_charges()), None).await.unwrap();
     let mut keys: Vec<_> = three_charges().iter().map(|charging| charging.key).collect();
     keys.push(hits(77, per_hour(1), 1).key);
-    let command = Command::Reset { keys };
+    let command = Command::Reset { keys, keeps_refunds: true };
     let response = fixture.node(2).execute(Call::new(command), None).await.unwrap();
     let Reply::Reset(found) = response.response else { panic!() };
     let found: Vec<_> = found.iter().map(Option::is_some).collect();

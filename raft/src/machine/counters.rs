@@ -57,7 +57,7 @@ fn collect_for_call(call: &Call, response: &CallResult, invalidated: &mut Vec<Ke
             invalidated.extend(charges.iter().map(|charging| charging.key));
         }
         Command::Renew { leases } => invalidated.extend(leases.iter().map(|lease| lease.op.key)),
-        Command::Reset { keys } => invalidated.extend(keys),
+        Command::Reset { keys, .. } => invalidated.extend(keys),
         Command::TopUp { op, .. } => invalidated.push(op.key),
         Command::UpdateAccounts { updates } => {
             let changed =

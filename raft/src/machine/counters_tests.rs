@@ -192,7 +192,7 @@ async fn watcher_is_notified_of_refunds() {
     let charges = vec![charging(0, Charge::Hits(1)), refund];
     let commands = vec![
         Command::Charge { charges, atomicity: Atomicity::Independent },
-        Command::Reset { keys: vec![keys[2]] },
+        Command::Reset { keys: vec![keys[2]], keeps_refunds: true },
         Command::RollBack { charges: vec![charging(3, Charge::Hits(1))], charged_at: now(1) },
     ];
     apply(&mut store, 2, batch(2, commands)).await;

@@ -117,9 +117,7 @@ fn batches(level: u32) -> Vec<Batch> {
     if level >= LEVEL_OF_RESIZING {
         commands.extend(resizes(level, bounds));
     }
-    if level >= LEVEL_OF_BLOCKS {
-        commands.push(each(excessive().collect()));
-    }
+    commands.extend((level >= LEVEL_OF_BLOCKS).then(|| each(excessive().collect())));
     if level >= LEVEL_OF_ADMISSIONS {
         commands.extend(admissions());
     }
@@ -139,6 +137,7 @@ fn batches(level: u32) -> Vec<Batch> {
     }
     calls.extend((level >= LEVEL_OF_EXACT_DEBT).then(exact_debt));
     calls.extend(bans::calls(level));
+    calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
@@ -160,7 +159,7 @@ fn decisions(charged_at: Now) -> [Call; 4] {
     let command = Command::Charge { charges: charges.clone(), atomicity: Atomicity::All };
     let decision = Some(DecisionTag { session: 3, sequence: 2, ..DecisionTag::default() });
     let call = Call { decision, ..Call::new(command) };
-    let reset = Call::new(Command::Reset { keys: vec![charges[0].key] });
+    let reset = Call::new(Command::Reset { keys: vec![charges[0].key], keeps_refunds: false });
     [
         call.clone(),
         call,

@@ -29,7 +29,8 @@
 /// | 19 | exact times for that debt |
 /// | 20 | receipts that have their bill's ID |
 /// | 21 | overflow; expiring credits; rollover; thresholds; bans; keys' labels and networks |
-pub const LEVEL_MAX: u32 = 21;
+/// | 22 | refunds of top-ups after a reset |
+pub const LEVEL_MAX: u32 = 22;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -106,3 +107,6 @@ pub const LEVEL_OF_ONE_REFUND: u32 = 20;
 /// The first level at which limits overflow, roll over, ban and have their own thresholds, credits
 /// expire, and API keys have labels, networks and a last use.
 pub const LEVEL_OF_PLANS: u32 = 21;
+
+/// The first level at which a refund after a reset returns the top-ups that have paid its charge.
+pub const LEVEL_OF_RESET_REFUNDS: u32 = 22;

@@ -190,7 +190,10 @@ fn relayed_batches_are_evenly_spaced() {
             async move {
                 advance(MS * 10 * number).await;
                 let started = turmoil::sim_elapsed().unwrap();
-                let call = Call::new(Command::Reset { keys: vec![Key::from_halves(1, 1)] });
+                let call = Call::new(Command::Reset {
+                    keys: vec![Key::from_halves(1, 1)],
+                    keeps_refunds: true,
+                });
                 gateway.execute_boxed(call, None).await.unwrap();
                 turmoil::sim_elapsed().unwrap() - started
             }

@@ -47,7 +47,7 @@ impl Caller {
         let is_refunded = if rng.percent(50) {
             self.is_over(&probe, Charge::Refund(1), &mut rng).await == Some(false)
         } else {
-            let command = Command::Reset { keys: vec![probe.key] };
+            let command = Command::Reset { keys: vec![probe.key], keeps_refunds: true };
             let result = self.execute(Call::new(command), &mut rng).await;
             matches!(result, Ok(CallResponse { response: Reply::Reset(_), .. }))
         };

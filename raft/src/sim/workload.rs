@@ -158,7 +158,7 @@ impl Caller {
             50..75 => self.plan(rng),
             75..80 => {
                 let limit = self.pick_limit(Usage::Refunds, rng);
-                Command::Reset { keys: vec![limit.key] }
+                Command::Reset { keys: vec![limit.key], keeps_refunds: true }
             }
             80..90 => self.hold(rng),
             _ => self.end_hold(rng),
@@ -300,7 +300,7 @@ fn format_call(call: &Call) -> String {
             let keys: Vec<_> = holdings.iter().map(|one| one.op.key.low()).collect();
             format!("hold {id} of {keys:?}")
         }
-        Command::Reset { keys } => format!("forget {}", keys[0].low()),
+        Command::Reset { keys, .. } => format!("forget {}", keys[0].low()),
         other => format!("{other:?}"),
     };
     format!("{command} {once}")

@@ -12,7 +12,8 @@ use tollgate_raft::meta::{
     LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BILLS, LEVEL_OF_BLOCKS, LEVEL_OF_BOOKS,
     LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS,
     LEVEL_OF_EXACT_DEBT, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS,
-    LEVEL_OF_PLANS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT,
+    LEVEL_OF_PLANS, LEVEL_OF_RESET_REFUNDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS,
+    LEVEL_OF_UNDONE_DEBT,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
@@ -144,9 +145,10 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         }
         Command::Settle { quotas, .. } => quotas.iter_mut().for_each(|(_, quota)| change(quota)),
         Command::TopUp { op, .. } => narrow(&mut op.quota),
+        Command::Reset { keeps_refunds, .. } => *keeps_refunds &= level >= LEVEL_OF_RESET_REFUNDS,
         // These carry no quota.
         Command::Describe { .. } | Command::Release { .. } | Command::Extend { .. } => {}
-        Command::UpdateHolds { .. } | Command::UpdateAccounts { .. } | Command::Reset { .. } => {}
+        Command::UpdateHolds { .. } | Command::UpdateAccounts { .. } => {}
         Command::Void { .. } | Command::Claim | Command::Forget => {}
         Command::SetBounds(_) | Command::Resize { .. } | Command::Tick | Command::SetClock => {}
     }
@@ -190,6 +192,16 @@ mod tests {
         assert_eq!(adapted(LEVEL_OF_PLANS, false), Some(true));
         assert_eq!(adapted(LEVEL_OF_PLANS - 1, false), None);
         assert_eq!(adapted(LEVEL_OF_PLANS - 1, true), Some(false));
+    }
+
+    #[test]
+    fn older_levels_forget_top_ups_at_a_reset() {
+        for level in [LEVEL_OF_RESET_REFUNDS - 1, LEVEL_OF_RESET_REFUNDS] {
+            let reset = |keeps_refunds| Command::Reset { keys: Vec::new(), keeps_refunds };
+            let mut command = reset(true);
+            downgrade(level, &KeySecret::new([7; 16]), &mut command);
+            assert_eq!(command, reset(level == LEVEL_OF_RESET_REFUNDS));
+        }
     }
 
     #[test]

@@ -13,12 +13,10 @@ use tollgate_config::cluster::Plaintext;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::{
-    self, CertReloader, MaybeTlsStream, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor,
+    self, CertReloader, CertStatus, MaybeTlsStream, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor,
 };
 use tollgate_raft::network::{AUTH_TIMEOUT, Dial, Incoming, incoming_with};
 use tollgate_runtime::stream::{Peer, Stream};
-
-use tollgate_listen::tls::CertStatus;
 
 use super::LISTENER;
 use super::dialer::PeerDialer;

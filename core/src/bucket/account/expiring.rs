@@ -77,7 +77,7 @@ impl Expiring {
 
     /// The credits that are left, in front so that a charge can read them alone. Times are the
     /// difference to the one before, and a run has the number of its pool.
-    fn pack(&self) -> Arc<[u8]> {
+    pub(super) fn pack(&self) -> Arc<[u8]> {
         let mut bytes = Vec::with_capacity(128);
         let mut put = |numbers: &[u64]| numbers.iter().for_each(|it| write(*it, &mut bytes));
         put(&[self.left(), self.at_top_up, self.spent, self.dropped, self.passed]);
@@ -135,6 +135,21 @@ impl Expiring {
             let taken = hits.min(pool.left);
             (pool.left, hits) = (pool.left - taken, hits - taken);
             parts.extend((taken > 0).then_some((pool.expires, taken)));
+        }
+        parts
+    }
+
+    /// Undoes the latest `hits` up to `charged_at`, and returns each pool's expiry with its part.
+    pub(super) fn refund(&mut self, mut hits: u64, charged_at: Wall) -> Vec<(u64, u64)> {
+        let mut parts = Vec::new();
+        for run in self.runs.iter_mut().rev().filter(|run| run.since <= charged_at) {
+            let back = hits.min(run.hits);
+            (run.hits, hits) = (run.hits - back, hits - back);
+            if let Some(pool) = self.pools.iter_mut().find(|pool| pool.expires == run.payer) {
+                pool.left = pool.left.saturating_add(back);
+                self.spent = self.spent.saturating_sub(back);
+                parts.extend((back > 0).then_some((pool.expires, back)));
+            }
         }
         parts
     }
@@ -248,19 +263,24 @@ impl Account {
     /// Returns hits to the credits that had paid last at `charged_at`, even if those have expired
     /// since. Returns the part of the lasting credits.
     pub(super) fn refund_expiring(&mut self, hits: u64, charged_at: Wall) -> u64 {
-        let (mut due, mut lasting) = (hits, hits);
+        let mut lasting = hits;
         self.edit_expiring(|all| {
-            for run in all.runs.iter_mut().rev().filter(|run| run.since <= charged_at) {
-                let back = due.min(run.hits);
-                (run.hits, due) = (run.hits - back, due - back);
-                if let Some(pool) = all.pools.iter_mut().find(|pool| pool.expires == run.payer) {
-                    pool.left = pool.left.saturating_add(back);
-                    all.spent = all.spent.saturating_sub(back);
-                    lasting -= back;
-                }
-            }
+            lasting -= all.refund(hits, charged_at).iter().map(|(_, paid)| paid).sum::<u64>();
         });
         lasting
+    }
+
+    /// Adds each part to the pool with its expiry, as credits that were never used.
+    pub(super) fn restore_expiring(&mut self, parts: &[(u64, u64)]) {
+        self.edit_expiring(|all| {
+            let before = all.left();
+            for &(expires, hits) in parts {
+                if let Some(pool) = all.pools.iter_mut().find(|pool| pool.expires == expires) {
+                    pool.left = pool.left.saturating_add(hits);
+                }
+            }
+            all.at_top_up = all.at_top_up.saturating_add(all.left() - before);
+        });
     }
 
     /// Lets the expiring credits pay any debt, which would otherwise outlast them.

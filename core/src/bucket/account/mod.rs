@@ -11,6 +11,7 @@ mod lines;
 mod notice;
 mod redating;
 mod refund;
+mod reset;
 mod rollover;
 mod window;
 
@@ -26,6 +27,7 @@ pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
 pub use self::lines::{Line, Span, Terms};
 pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
 pub use self::redating::Redating;
+pub use self::reset::{RESETS_MAX, Refundable};
 pub use self::rollover::Rollover;
 use super::Outcome;
 use crate::charge::{Charge, HITS_MAX};
@@ -82,8 +84,10 @@ pub struct Account {
     pub start_removed: u64,
     /// `hits` at the latest top-up, from which the use of the balance is measured.
     pub hits_at_top_up: u64,
-    /// When hits were last cleared. Those of an earlier charge may be gone, and cannot be rolled back.
+    /// When hits were last cleared. A refund of an earlier charge returns only `refundable`.
     pub cleared_at: LogTime,
+    /// The top-ups that were spent before each of the latest resets.
+    pub refundable: ThinVec<Refundable>,
     /// The latest date with a metered charge.
     pub day: Day,
     /// The metered hits of that date.
@@ -190,19 +194,6 @@ impl Account {
         self.note_thresholds(now.epoch);
     }
 
-    /// Gives the limit's own hits back. Credits from top-ups stay as they are, and so do the totals.
-    pub(super) fn reset(&mut self, now: Now) {
-        if self.is_endless {
-            let own = if self.keeps_books { self.start_spent } else { self.limit.unwrap_or(0) };
-            let bought = self.hits.saturating_sub(own);
-            self.granted = self.granted.saturating_sub_unsigned(bought);
-        }
-        self.reset_expiring();
-        self.give_back(self.hits, now.epoch);
-        self.rearm_notices();
-        self.cleared_at = now.log;
-    }
-
     /// Moves the total of a window that has ended into the history.
     fn close(&mut self, now: Wall) {
         let window = self.window;
@@ -295,6 +286,7 @@ impl Account {
             + self.expiring.as_deref().map_or(0, |all| shared(all.len()))
             + self.rollover.as_deref().map_or(0, size_of_val)
             + self.thresholds.as_ref().map_or(0, |_| shared(Thresholds::MAX * size_of::<u64>()))
+            + self.refundable.iter().map(Refundable::bytes).sum::<usize>()
             + size_of_val(&*self.lines)
             + size_of_val(&*self.hits_before_day)
             + size_of_val(&*self.notices)

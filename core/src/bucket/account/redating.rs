@@ -85,6 +85,9 @@ impl Account {
         self.redate_lines(first_moved.unwrap_or(window.starts));
         self.hits_before_day = ThinVec::new();
         self.cleared_at = self.cleared_at.min(now.log);
+        for spent in &mut self.refundable {
+            (spent.after, spent.until) = (spent.after.min(now.log), spent.until.min(now.log));
+        }
         edit(&mut self.notices, |all| {
             all.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
         });

@@ -8,8 +8,9 @@ impl Account {
     /// Undoes a charge of `hits` at `charged_at`, also if its window has closed since.
     pub(in crate::bucket) fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now) {
         let is_running = charged_at.epoch >= self.window.starts;
-        if self.cleared_at < charged_at.log && self.counts(quota) {
+        if self.counts(quota) {
             match is_running || self.is_endless {
+                _ if charged_at.log <= self.cleared_at => self.refund_cleared(hits, charged_at),
                 true => self.give_back(hits, charged_at.epoch),
                 false => self.refund_closed(hits, charged_at.epoch),
             }

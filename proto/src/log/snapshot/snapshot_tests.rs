@@ -61,7 +61,8 @@ fn populated() -> Replica {
     replica.apply(&Batch { session, ..batch(SECOND, calls) });
     // Leave a free cell.
     let key = charge_op(1, quotas[0]).key;
-    replica.apply(&batch(SECOND, vec![call(Command::Reset { keys: vec![key] })]));
+    replica
+        .apply(&batch(SECOND, vec![call(Command::Reset { keys: vec![key], keeps_refunds: true })]));
     replica
 }
 

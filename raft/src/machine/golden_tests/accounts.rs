@@ -5,7 +5,9 @@ use tollgate_core::bucket::Grant;
 use tollgate_core::limit::{Overflow, Portion, Thresholds};
 
 use super::*;
-use crate::meta::{LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_ONE_REFUND, LEVEL_OF_PLANS};
+use crate::meta::{
+    LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_ONE_REFUND, LEVEL_OF_PLANS, LEVEL_OF_RESET_REFUNDS,
+};
 
 /// A metered month and credits, with top-ups, notices and a deletion.
 pub(super) fn commands(level: u32) -> Vec<Command> {
@@ -131,4 +133,29 @@ pub(super) fn bills(level: u32, charged_at: Now) -> Vec<Call> {
         calls.push(Call::new(Command::Void { ids: vec![id(3)] }));
     }
     calls
+}
+
+/// A charge that top-ups of both kinds have paid, of which a part is refunded after a reset.
+pub(super) fn reset_refund(level: u32, charged_at: Now) -> Vec<Call> {
+    let (LEVEL_OF_RESET_REFUNDS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0))
+    else {
+        return Vec::new();
+    };
+    let op = |hits| ChargeOp {
+        key: Key::from_halves(60, 60),
+        charge: Charge::Hits(hits),
+        ..(*op).clone()
+    };
+    let top_up = |id, expires| Command::TopUp {
+        op: Box::new(op(0)),
+        grant: Grant { id, hits: 5, expires, ..Grant::default() },
+    };
+    let all = [
+        top_up(1, None),
+        top_up(2, Some(Wall::from_nanos(1_800_000_000_000_000_000))),
+        Command::Charge { charges: vec![op(18)], atomicity: Atomicity::All },
+        Command::Reset { keys: vec![op(0).key], keeps_refunds: true },
+        Command::RollBack { charges: vec![op(2)], charged_at },
+    ];
+    all.map(Call::new).into()
 }

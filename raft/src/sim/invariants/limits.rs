@@ -104,7 +104,7 @@ fn add(buckets: &mut BTreeMap<Key, Vec<TimedEvent>>, entry: &Entry, call: &Call,
                 record(part.key, Event::Admitted(hits), Some(part.quota));
             }
         }
-        (Command::Reset { keys }, Reply::Reset(_)) => {
+        (Command::Reset { keys, .. }, Reply::Reset(_)) => {
             keys.iter().for_each(|key| record(*key, Event::Reset, None));
         }
         _ => {}

@@ -163,7 +163,7 @@ fn matches_logged(
         }
         (Command::Describe { id }, Command::Describe { id: of_part }) => id == of_part,
         // A key is in one group, but all groups get the call.
-        (Command::Reset { keys }, Command::Reset { keys: of_part }) => keys == of_part,
+        (Command::Reset { keys, .. }, Command::Reset { keys: of_part, .. }) => keys == of_part,
         _ => false,
     }
 }

@@ -172,7 +172,7 @@ function foundTable({ counters: rows, next }, actions) {
 
 function reset({ key, label, refill }, then) {
   const effect = isCredits(refill)
-    ? "The starting balance is restored, and unspent top-ups stay. Refunds of earlier charges then return no credits."
+    ? "The starting balance is restored, and unspent top-ups stay."
     : "Usage returns to zero on every node.";
   confirm({
     title: "Reset this counter?",

@@ -61,8 +61,8 @@ Examples:
 const RESET_HELP: &str = "\
 Hits held by reservations stay held unless you pass `--release`. If no hits were
 counted yet, or to free the slots of a concurrency limit, use
-`tollgate reservations release --key KEY` instead. A reset settles earlier
-charges: a later refund of one returns no credits, not even bought ones.
+`tollgate reservations release --key KEY` instead. For credits, a reset restores
+the starting balance, and leaves top-ups as they are.
 
 Examples:
   tollgate counters reset KEY --dry-run        preview the reset

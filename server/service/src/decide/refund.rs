@@ -114,7 +114,8 @@ impl Decider {
         options: CallOptions,
     ) -> Result<(Vec<Option<Bucket>>, Now), DecideError> {
         let expected = keys.len();
-        let LedgerReply { reply, at, .. } = self.execute(Command::Reset { keys }, options).await?;
+        let LedgerReply { reply, at, .. } =
+            self.execute(Command::Reset { keys, keeps_refunds: true }, options).await?;
         match reply {
             Reply::Reset(found) if found.len() == expected => {
                 let buckets = found.into_iter().map(|found| found.map(|(bucket, _)| bucket));

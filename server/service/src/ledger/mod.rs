@@ -256,7 +256,7 @@ fn reply_if_empty(command: &Command) -> Option<Reply> {
         Command::Preview { charges, .. } if charges.is_empty() => {
             Some(Reply::Previewed { peeked: Vec::new(), outcomes: Vec::new() })
         }
-        Command::Reset { keys } if keys.is_empty() => Some(Reply::Reset(Vec::new())),
+        Command::Reset { keys, .. } if keys.is_empty() => Some(Reply::Reset(Vec::new())),
         Command::UpdateAccounts { updates } if updates.is_empty() => Some(Reply::Done),
         Command::Renew { leases } if leases.is_empty() => Some(Reply::Granted(Vec::new())),
         _ => None,
