@@ -26,8 +26,8 @@ const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 /// Measures the CPU time and the memory of starts with many API keys.
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
-    /// Keys that the node has; may be repeated.
-    #[arg(long, default_values_t = [0, 1_000_000])]
+    /// Keys that the node has; may be repeated. A million do not fit beside its own records.
+    #[arg(long, default_values_t = [0, 999_000])]
     keys: Vec<u64>,
 }
 
