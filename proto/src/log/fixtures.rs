@@ -212,7 +212,8 @@ fn command() -> impl Strategy<Value = Command> {
                 .prop_map(|(id, hits, quotas)| Command::Settle { id, hits, quotas }),
             1 => id().prop_map(|id| Command::Release { id }),
             1 => charges().prop_map(|all| {
-                Command::Reset { keys: all.into_iter().map(|one| one.key).collect(), keeps_refunds: true }
+                let keys = all.into_iter().map(|one| one.key).collect();
+                Command::Reset { keys, keeps_refunds: true }
             }),
             1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
                 let bounds = GroupBounds { keys_max, reservations_max, ..BOUNDS };

@@ -9,10 +9,12 @@ impl Account {
     pub(in crate::bucket) fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now) {
         let is_running = charged_at.epoch >= self.window.starts;
         if self.counts(quota) {
-            match is_running || self.is_endless {
-                _ if charged_at.log <= self.cleared_at => self.refund_cleared(hits, charged_at),
-                true => self.give_back(hits, charged_at.epoch),
-                false => self.refund_closed(hits, charged_at.epoch),
+            if charged_at.log <= self.cleared_at {
+                self.refund_cleared(hits, charged_at);
+            } else if is_running || self.is_endless {
+                self.give_back(hits, charged_at.epoch);
+            } else {
+                self.refund_closed(hits, charged_at.epoch);
             }
         }
         self.retract_notices(charged_at.epoch);
