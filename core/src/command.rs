@@ -199,6 +199,19 @@ pub enum Command {
     SetClock,
 }
 
+impl Command {
+    /// Whether it may clear a durable counter. A rollback tells the cleared charges by their time,
+    /// so a ledger must give every later charge a later time.
+    pub fn may_clear(&self) -> bool {
+        match self {
+            Self::Charge { charges, .. } => {
+                charges.iter().any(|op| op.quota.may_be_cleared_by(op.charge))
+            }
+            _ => matches!(self, Self::Reset { .. }),
+        }
+    }
+}
+
 /// A group's capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupBounds {

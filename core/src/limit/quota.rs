@@ -147,6 +147,12 @@ impl Quota {
         !matches!(self.storage, Storage::Evictable)
     }
 
+    /// Whether `charge` may clear a durable counter, as a refund of more than its hits does.
+    #[inline]
+    pub const fn may_be_cleared_by(&self, charge: Charge) -> bool {
+        self.is_durable() && matches!(charge, Charge::Refund(_))
+    }
+
     /// Whether its hits are paid for, so that a denied request must leave none. Those of a pair
     /// decide what its other limit costs.
     #[inline]

@@ -168,10 +168,12 @@ impl Batcher {
     /// Sends a batch of queued calls; false if there are none.
     fn flush(&mut self) -> bool {
         self.expire();
-        let calls = self.queue.take(BATCH_CALLS_MAX, BATCH_BYTES_MAX);
+        let mut calls = self.queue.take(BATCH_CALLS_MAX, BATCH_BYTES_MAX);
         if calls.is_empty() {
             return false;
         }
+        // The calls of a batch share one time, so none may charge a counter after it is cleared.
+        calls.sort_by_key(|pending| pending.call.may_clear);
         let seq = self.next_seq;
         self.next_seq += 1;
         self.seqs.insert(seq);
@@ -210,3 +212,7 @@ impl Batcher {
         stats.queue_nanos.add_duration(calls.iter().map(waited).sum());
     }
 }
+
+#[cfg(test)]
+#[path = "batcher_tests.rs"]
+mod tests;

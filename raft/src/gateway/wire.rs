@@ -21,15 +21,19 @@ pub(super) static SET_CLOCK: LazyLock<Bytes> = LazyLock::new(|| internal_batch(C
 
 /// A call in its batch encoding.
 #[derive(Clone, Debug)]
-pub(super) struct EncodedCall(Vec<u8>);
+pub(super) struct EncodedCall {
+    bytes: Vec<u8>,
+    /// See [`Command::may_clear`].
+    pub(super) may_clear: bool,
+}
 
 impl EncodedCall {
     pub(super) fn new(call: &Call) -> Self {
-        Self(log::call_field(call))
+        Self { bytes: log::call_field(call), may_clear: call.command.may_clear() }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.bytes.len()
     }
 }
 
@@ -41,13 +45,13 @@ pub(super) fn encode_batch<'a>(
     let bytes = calls.clone().map(EncodedCall::len).sum::<usize>();
     let mut batch = BytesMut::with_capacity(HEADER_BYTES_MAX + bytes);
     log::encode_session(session, &mut batch);
-    calls.for_each(|call| batch.extend_from_slice(&call.0));
+    calls.for_each(|call| batch.extend_from_slice(&call.bytes));
     batch.freeze()
 }
 
 /// A batch with one of the leader's own commands.
 pub(super) fn internal_batch(command: Command) -> Bytes {
-    EncodedCall::new(&Call::new(command)).0.into()
+    EncodedCall::new(&Call::new(command)).bytes.into()
 }
 
 /// Why a batch's reply has no responses.

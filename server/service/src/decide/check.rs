@@ -12,6 +12,7 @@ use tollgate_core::descriptor::{Charge, INLINE_DOMAIN, Request};
 use tollgate_core::key::ReservationId;
 use tollgate_core::limit::OnUnavailable;
 use tollgate_core::plan::Plan;
+use tollgate_core::store::StoreFullError;
 use tollgate_core::time::{Now, saturating_nanos};
 use tollgate_proto::agent::DecideRequest;
 use tollgate_runtime::boxed::out_of_line;
@@ -19,7 +20,7 @@ use tollgate_runtime::boxed::out_of_line;
 use super::call_options::names_cost;
 use super::{CallOptions, DecideError, Decider, HoldRequest, Shortage, permissions};
 use crate::ledger::leases::add_slices_to_remaining;
-use crate::ledger::{Backend, LedgerReply, LocalLedger, NodeClient};
+use crate::ledger::{Backend, LedgerError, LedgerReply, LocalLedger, NodeClient};
 use crate::snapshot::ActiveConfig;
 
 /// A decision and the plan behind it.
@@ -166,11 +167,8 @@ impl Decider {
         if let Some(tag) = &options.decision {
             return self.charge_local_once(local, plan, active, *tag);
         }
-        let (modes, now) = (active.responses.modes, self.ledger.local_now());
-        let passes = |outcomes: &[Outcome]| Decision::allows(plan, outcomes, modes);
-        let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
-        let charge = || local.charge_all(&plan.operations, plan.is_atomic(), now, passes);
-        let mut outcomes = local.journaled(is_durable, charge)??;
+        let (outcomes, now) = self.charge_plan(local, plan, active)?;
+        let mut outcomes = outcomes?;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, now));
         Ok(ChargeResult::new(plan, active, outcomes, now))
     }
@@ -197,16 +195,28 @@ impl Decider {
         active: &ActiveConfig,
         tag: DecisionTag,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        let at = self.ledger.local_now();
+        let reply =
+            self.ledger.decisions.once(tag, plan.is_billed, self.ledger.local_now(), || {
+                let (outcomes, at) = self.charge_plan(local, plan, active)?;
+                let reply = Reply::Outcomes(outcomes.map_err(CommandError::from)?);
+                Ok(LedgerReply { reply, at, is_replay: false })
+            });
+        self.read_reply(plan, active, reply?)
+    }
+
+    #[inline]
+    fn charge_plan(
+        &self,
+        local: &LocalLedger,
+        plan: &Plan<'_>,
+        active: &ActiveConfig,
+    ) -> Result<(Result<Vec<Outcome>, StoreFullError>, Now), LedgerError> {
         let passes =
             |outcomes: &[Outcome]| Decision::allows(plan, outcomes, active.responses.modes);
-        let is_durable = || plan.operations.iter().any(|operation| operation.quota.is_durable());
-        let reply = self.ledger.decisions.once(tag, plan.is_billed, at, || {
-            let charge = || local.charge_all(&plan.operations, plan.is_atomic(), at, passes);
-            let outcomes = local.journaled(is_durable, charge)?.map_err(CommandError::from)?;
-            Ok(LedgerReply { reply: Reply::Outcomes(outcomes), at, is_replay: false })
-        });
-        self.read_reply(plan, active, reply?)
+        local.journaled(plan.into(), || {
+            let now = self.ledger.local_now();
+            (local.charge_all(&plan.operations, plan.is_atomic(), now, passes), now)
+        })
     }
 
     async fn charge_replicated<'a>(

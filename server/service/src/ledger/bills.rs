@@ -10,7 +10,6 @@ use tollgate_core::reservation::{Reservation, Reservations};
 use tollgate_core::store::{Shard, Shards};
 use tollgate_core::time::Now;
 
-use super::local::changes_accounts;
 use super::stored::Journal;
 use super::transaction::{LockedShards, Transaction};
 use super::{LedgerError, LedgerReply, LocalLedger};
@@ -37,7 +36,7 @@ impl LocalLedger {
             let reply = ledger::execute_billed(&mut state, &mut bills, call)?;
             Ok(LedgerReply { reply, at: state.now(), is_replay: false })
         };
-        self.journaled(|| changes_accounts(&call.command), execute)?
+        self.journaled((&call.command).into(), execute)?
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossbeam_utils::CachePadded;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tollgate_core::bill::Bills;
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{ChargeOp, Command, HoldOp, HoldUpdate, UpdateResult};
@@ -20,6 +20,7 @@ use tollgate_core::store::{
 use tollgate_core::time::Now;
 use tollgate_telemetry::statistics::Totals;
 
+use super::account_access::AccountAccess;
 use super::stored::Journal;
 use super::{LedgerError, LedgerReply, OpenReservation};
 
@@ -51,6 +52,8 @@ pub struct LocalLedger {
     pub(super) reservations: Mutex<Reservations>,
     /// Lock it before the reservations.
     pub(super) bills: Mutex<Bills>,
+    /// Keeps other changes of durable counters out while one may be cleared. Lock it before the bills.
+    clearing: RwLock<()>,
     pub(super) next_id: AtomicU64,
     /// Held while the clock is corrected or set. Lock it first.
     pub(super) clock_change: Mutex<()>,
@@ -78,6 +81,7 @@ impl LocalLedger {
             shards: (0..count).map(shard).collect(),
             reservations,
             bills: Mutex::default(),
+            clearing: RwLock::new(()),
             next_id: AtomicU64::new(1),
             clock_change: Mutex::new(()),
             journal: None,
@@ -95,18 +99,24 @@ impl LocalLedger {
         outcome
     }
 
-    /// Runs a call that changes durable counters if `is_durable` says so. While the journal cannot
-    /// be written, it is refused, so that no acknowledged hit is in memory alone.
+    /// Runs a call, which must read the clock itself: no counter is then cleared between the time of
+    /// a charge and the charge.
+    ///
+    /// A change is refused while the journal cannot be written, so that no acknowledged hit is in
+    /// memory alone.
     #[inline]
     pub(crate) fn journaled<T>(
         &self,
-        is_durable: impl Fn() -> bool,
+        access: AccountAccess,
         call: impl FnOnce() -> T,
     ) -> Result<T, LedgerError> {
-        let is_refused = || self.journal.as_ref().is_some_and(Journal::has_fault) && is_durable();
+        let is_refused =
+            || access.is_change && self.journal.as_ref().is_some_and(Journal::has_fault);
         if is_refused() {
             return Err(LedgerError::DiskFault);
         }
+        let _exclusive = access.may_clear.then(|| self.clearing.write());
+        let _shared = (access.is_change && !access.may_clear).then(|| self.clearing.read());
         let result = call();
         if is_refused() { Err(LedgerError::DiskFault) } else { Ok(result) }
     }
@@ -147,12 +157,11 @@ impl LocalLedger {
         command: &Command,
         clock: &dyn Fn() -> Now,
     ) -> Result<LedgerReply, LedgerError> {
-        let mut transaction = self.begin(clock);
-        let reply = self.journaled(
-            || changes_accounts(command),
-            || ledger::execute(&mut transaction, command),
-        )??;
-        Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
+        self.journaled(command.into(), || {
+            let mut transaction = self.begin(clock);
+            let reply = ledger::execute(&mut transaction, command)?;
+            Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
+        })?
     }
 
     /// Executes an admission without building a command, because a route has one for each request.
@@ -164,12 +173,13 @@ impl LocalLedger {
         charges: &[ChargeOp],
         clock: &dyn Fn() -> Now,
     ) -> Result<LedgerReply, LedgerError> {
-        let mut transaction = self.begin_with_reservations(clock);
-        let is_durable =
-            || holds.iter().map(|it| &it.op).chain(charges).any(|op| op.quota.is_durable());
-        let reply =
-            self.journaled(is_durable, || ledger::admit(&mut transaction, id, holds, charges))??;
-        Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
+        let is_change =
+            holds.iter().map(|it| &it.op).chain(charges).any(|op| op.quota.is_durable());
+        self.journaled(AccountAccess { is_change, may_clear: false }, || {
+            let mut transaction = self.begin_with_reservations(clock);
+            let reply = ledger::admit(&mut transaction, id, holds, charges)?;
+            Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
+        })?
     }
 
     /// Likewise for an admission's end.
@@ -273,25 +283,58 @@ impl Shards for LocalLedger {
     }
 }
 
-/// Whether a command may change a durable counter. Only the ledger knows that of a settlement.
-pub(super) fn changes_accounts(command: &Command) -> bool {
-    match command {
-        Command::Charge { charges, .. } | Command::RollBack { charges, .. } => {
-            charges.iter().any(|op| op.quota.is_durable())
-        }
-        Command::Admit { holds, charges, .. } => {
-            holds.iter().map(|it| &it.op).chain(charges).any(|op| op.quota.is_durable())
-        }
-        Command::Hold { holds, .. } => holds.iter().any(|hold| hold.op.quota.is_durable()),
-        Command::Settle { quotas, .. } => quotas.iter().any(|(_, quota)| quota.is_durable()),
-        Command::Renew { leases } => leases.iter().any(|lease| lease.op.quota.is_durable()),
-        Command::TopUp { .. } | Command::UpdateAccounts { .. } | Command::Void { .. } => true,
-        _ => false,
-    }
-}
 #[cfg(test)]
 mod tests {
+    use std::thread;
+    use std::time::Duration;
+
+    use tollgate_core::command::{Atomicity, HashSlot};
+    use tollgate_core::descriptor::Charge;
+    use tollgate_core::key::DomainTag;
+    use tollgate_core::limit::{Quota, Storage, Unit};
+
     use super::*;
+
+    #[test]
+    fn charge_that_races_with_a_clearing_is_rolled_back() {
+        let key = Key::from_halves(1, 1);
+        let op = |charge| ChargeOp {
+            key,
+            slot: HashSlot(0),
+            quota: Quota { storage: Storage::Durable, ..Quota::per_unit(9, Unit::Day) },
+            charge,
+            domain: DomainTag(1),
+            text: "d".into(),
+            tier: None,
+            thresholds: None,
+            shadow: false,
+            quota_mode: false,
+        };
+        let charge =
+            |it| Command::Charge { charges: vec![op(it)], atomicity: Atomicity::Independent };
+        let at = |seconds| Now::default().plus(Duration::from_secs(seconds));
+        let reset = Command::Reset { keys: vec![key], keeps_refunds: true };
+        for clear in [reset, charge(Charge::Refund(5))] {
+            let ledger = LocalLedger::new(SHARD_MIN, at(0));
+            let run = |command: &Command, now| drop(ledger.execute(command, &|| at(now)).unwrap());
+            run(&charge(Charge::Hits(1)), 1);
+            thread::scope(|scope| {
+                // Another core gets as far as it can between the charge's time and the charge.
+                let clock = || {
+                    let other =
+                        scope.spawn(|| [&charge(Charge::Hits(1)), &clear].map(|it| run(it, 3)));
+                    while !other.is_finished() && !ledger.clearing.is_locked_exclusive() {
+                        thread::yield_now();
+                    }
+                    at(2)
+                };
+                ledger.execute(&charge(Charge::Hits(2)), &clock).unwrap();
+            });
+            run(&Command::RollBack { charges: vec![op(Charge::Hits(2))], charged_at: at(2) }, 4);
+            let hits = ledger.read(key, |shard| Some(shard.accounts().get(key)?.account()?.hits));
+            assert_eq!(hits.flatten().unwrap_or(0), 0, "{clear:?}");
+        }
+    }
 
     #[test]
     fn reservation_ids_are_never_reused() {

@@ -4,6 +4,7 @@
 //! An agent relays its callers' requests instead, because only a node may plan and permit them.
 
 mod abandoned;
+mod account_access;
 mod accounts;
 mod agent;
 mod agent_decision;
