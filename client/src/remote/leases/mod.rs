@@ -15,7 +15,7 @@ use tollgate_core::lease::{LeaseId, SLICES_MAX, SliceEntry, SliceTable, Spend};
 use tollgate_core::time::Monotonic;
 use tollgate_proto::large::split;
 use tollgate_proto::v1::subject::Kind;
-use tollgate_proto::v1::{LEASED_SUBJECT_BYTES_MAX, Subject};
+use tollgate_proto::v1::{LEASED_SUBJECT_BYTES_MAX, NamedLimit, Subject};
 
 pub(super) use self::renewer::Renewer;
 use crate::clock::LeaseClock;
@@ -135,7 +135,7 @@ impl Leases {
         }
         let (hash, now) = (self.hash(subject)?, self.clock.now());
         let mut table = self.table(hash);
-        let entry = match table.find(hash, |leased| *leased.subject == *subject) {
+        let entry = match table.find(hash, |leased| is_same(&leased.subject, subject)) {
             Some(entry) => entry,
             None => self.open(&mut table, hash, subject, now)?,
         };
@@ -198,6 +198,39 @@ impl Leases {
     }
 }
 
+/// Equality that does not compare two empty tiers: glibc's `memcmp` for AVX-512 takes over 100 ns
+/// for the dangling pointer of an empty string.
+#[inline]
+fn is_same(leased: &Subject, other: &Subject) -> bool {
+    let (Some(Kind::Limit(leased)), Some(Kind::Limit(other))) = (&leased.kind, &other.kind) else {
+        return leased == other;
+    };
+    let NamedLimit { name, values, tier } = leased;
+    let has_same_tier = if tier.is_empty() { other.tier.is_empty() } else { *tier == other.tier };
+    *name == other.name && *values == other.values && has_same_tier
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leases_differ_by_name_value_and_tier() {
+        let check = |name, value, tier| Check::limit(name).value("user", value).tier(tier);
+        let checks = [
+            check("a", "x", ""),
+            check("b", "x", ""),
+            check("a", "y", ""),
+            check("a", "x", "pro"),
+            check("a", "x", "free"),
+        ];
+        let subjects = checks.map(|check| check.request.subject.unwrap());
+        for one in &subjects {
+            assert!(subjects.iter().all(|other| is_same(one, other) == (one == other)), "{one:?}");
+        }
+    }
 }
