@@ -296,8 +296,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         1 => (numbers.clone().prop_map(id), (0..6_u64).prop_map(Duration::from_secs))
             .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
         1 => numbers.prop_map(|number| Command::Release { id: id(number) }),
-        1 => proptest::collection::vec(0..LIMITS, 1..3).prop_map(|limits| {
-            Command::Reset { keys: limits.into_iter().map(key).collect(), keeps_refunds: false }
+        1 => (proptest::collection::vec(0..LIMITS, 1..3), any::<bool>()).prop_map(|(limits, keeps_refunds)| {
+            Command::Reset { keys: limits.into_iter().map(key).collect(), keeps_refunds }
         }),
         1 => bound,
         2 => Just(Command::Tick),
