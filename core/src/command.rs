@@ -207,6 +207,9 @@ impl Command {
             Self::Charge { charges, .. } => {
                 charges.iter().any(|op| op.quota.may_be_cleared_by(op.charge))
             }
+            Self::UpdateAccounts { updates } => {
+                updates.iter().any(|it| it.action == AccountAction::Delete)
+            }
             _ => matches!(self, Self::Reset { .. }),
         }
     }

@@ -2,8 +2,8 @@
 
 use super::fixtures::{Ledger, SAME_SHARD, SECOND, cost, op};
 use crate::bucket::WINDOWS_MAX;
-use crate::command::{ChargeOp, Command};
-use crate::descriptor::Entry;
+use crate::command::{AccountAction, AccountUpdate, ChargeOp, Command};
+use crate::descriptor::{Charge, Entry};
 use crate::key::Key;
 use crate::limit::{NAMED_DOMAIN, Overflow, Quota, Storage, Unit};
 use crate::plan::Label;
@@ -22,6 +22,10 @@ fn by(value: &str, hits: u64) -> ChargeOp {
     let text = Label { domain: NAMED_DOMAIN, entries: &entries, named: None }.to_text();
     let low = value.bytes().fold(1_u64, |hash, byte| hash.wrapping_mul(257) ^ u64::from(byte));
     ChargeOp { key: Key::from_halves(0, low), text, ..op(0, quota, hits) }
+}
+
+fn exact(op: ChargeOp) -> ChargeOp {
+    ChargeOp { quota: Quota { has_exact_refunds: true, ..op.quota }, ..op }
 }
 
 impl Ledger {
@@ -58,6 +62,29 @@ fn refund_finds_the_shared_counter() {
     ledger.wait(SECOND * 3_600).charge(&[by("c", 5)]);
     ledger.run(Command::RollBack { charges: vec![by("c", 3), by("b", 1)], charged_at });
     assert_eq!(ledger.totals(), ["(other)=4", "a=1", "b=1", "c=5"]);
+}
+
+#[test]
+fn rollback_after_a_refund_leaves_the_shared_counter() {
+    let mut ledger = Ledger::new();
+    ledger.wait(SECOND).charge(&[by("a", 5), by("b", 2), by("c", 7)].map(exact));
+    let charged_at = ledger.replica.latest();
+    ledger.wait(SECOND).charge(&[ChargeOp { charge: Charge::Refund(3), ..exact(by("a", 0)) }]);
+    ledger.run(Command::RollBack { charges: vec![exact(by("a", 5))], charged_at });
+    assert_eq!(ledger.totals(), ["(other)=7", "a=0", "b=2"]);
+}
+
+#[test]
+fn rollback_after_a_purge_leaves_the_new_counter() {
+    let mut ledger = Ledger::new();
+    let charges = Vec::from([by("a", 8), by("b", 2)].map(exact));
+    ledger.wait(SECOND).charge(&charges);
+    let charged_at = ledger.replica.latest();
+    let updates = vec![AccountUpdate { key: charges[0].key, action: AccountAction::Delete }];
+    ledger.wait(SECOND).run(Command::UpdateAccounts { updates });
+    ledger.charge(&[exact(by("a", 4))]);
+    ledger.run(Command::RollBack { charges, charged_at });
+    assert_eq!(ledger.totals(), ["a=4"]);
 }
 
 #[test]

@@ -75,6 +75,8 @@ pub struct Quota {
     /// Whether the rules of feature level 16 apply: a durable counter keeps its grants and its
     /// [lines](crate::bucket::Line), and an admission can be settled after its expiry.
     pub keeps_books: bool,
+    /// Whether a rollback leaves a durable counter as if the charge had never been made.
+    pub has_exact_refunds: bool,
     /// Whether undoing a charge also finds the hits that a small sliding window has recorded as
     /// debt. Other algorithms always find them.
     pub undoes_debt: bool,
@@ -114,6 +116,7 @@ impl Quota {
             notifies: false,
             keeps_old_days: false,
             keeps_books: false,
+            has_exact_refunds: false,
             undoes_debt: true,
             has_exact_debt: true,
             source: QuotaSource::LIMIT,
@@ -194,9 +197,9 @@ impl Quota {
     #[inline]
     pub const fn with_numbers_of(self, other: Self) -> Self {
         let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = self;
-        let Self { keeps_books, rollover, values_max, overflow, .. } = self;
-        let other = Self { keeps_books, rollover, values_max, overflow, ..other };
-        Self { window, period, storage, is_metered, notifies, keeps_old_days, ..other }
+        let Self { keeps_books, has_exact_refunds, rollover, values_max, overflow, .. } = self;
+        let other = Self { keeps_books, has_exact_refunds, rollover, values_max, ..other };
+        Self { window, period, storage, is_metered, notifies, keeps_old_days, overflow, ..other }
     }
 
     /// The window that contains `at`. For credits, that is the month of their history.

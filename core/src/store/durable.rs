@@ -114,7 +114,13 @@ impl Shard {
     /// Acknowledges a notice, or redates or deletes a counter.
     pub(crate) fn update_account(&mut self, update: &AccountUpdate, now: Now) {
         match update.action {
-            AccountAction::Delete => self.accounts.set(update.key, None),
+            AccountAction::Delete => {
+                let purged = self.accounts.get(update.key).and_then(DurableCounter::account);
+                if purged.is_some_and(|it| it.has_exact_refunds) {
+                    self.clearings.purged_at = now.log;
+                }
+                self.accounts.set(update.key, None);
+            }
             AccountAction::Redate(redating) => {
                 self.accounts.update(update.key, |bucket| {
                     if let Bucket::Account(account) = bucket {
@@ -159,7 +165,8 @@ impl Shard {
     fn copy_account(&self, request: &ChargeRequest<'_>, now: Now) -> DurableCounter {
         self.accounts.get(request.key).cloned().unwrap_or_else(|| {
             let account = self.slot(request.key).map(|it| it.bucket.to_account(request.quota, now));
-            let bucket = Bucket::Account(Box::new(account.unwrap_or_default()));
+            let new = || Account { purged_at: self.clearings.purged_at, ..Account::default() };
+            let bucket = Bucket::Account(Box::new(account.unwrap_or_else(new)));
             DurableCounter { bucket, text: request.text.to_text().into(), domain: request.domain }
         })
     }

@@ -19,6 +19,8 @@ pub struct Clearings {
     pub recent: VecDeque<(u64, LogTime)>,
     /// The latest time that has left `recent`. It stands for every counter.
     pub earlier: Option<LogTime>,
+    /// The latest purge of a durable counter, from feature level 23.
+    pub purged_at: LogTime,
 }
 
 impl Clearings {
@@ -77,7 +79,7 @@ impl Shard {
         let ChargeRequest { key, quota, charge: Charge::Hits(hits), .. } = request else {
             return request;
         };
-        let is_other = quota.values_max > 0 && self.was_other_value(key, hits, charged_at.epoch);
+        let is_other = quota.values_max > 0 && self.was_charged_to_others(key, hits, charged_at);
         ChargeRequest { key: if is_other { key.for_other_values() } else { key }, ..request }
     }
 

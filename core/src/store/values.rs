@@ -7,7 +7,7 @@ use super::shard::Shard;
 use crate::bucket::{Account, WINDOWS_MAX};
 use crate::key::Key;
 use crate::limit::Quota;
-use crate::time::Wall;
+use crate::time::{Now, Wall};
 
 /// The counter that a value gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,17 @@ impl Shard {
     pub(crate) fn was_other_value(&self, key: Key, hits: u64, at: Wall) -> bool {
         let own = self.hits_at(key, at);
         own < Some(hits) && self.hits_at(key.for_other_values(), at) > own
+    }
+
+    /// Likewise for a rollback. A value's own counter may have lost the hits to a refund, reset
+    /// or purge.
+    pub(super) fn was_charged_to_others(&self, key: Key, hits: u64, at: Now) -> bool {
+        let is_lowered = |own: &Account| {
+            (own.is_endless || (own.window.starts..own.window.ends).contains(&at.epoch))
+                && (own.lowered_at() >= Some(at.log) || own.purged_at > at.log)
+        };
+        self.was_other_value(key, hits, at.epoch)
+            && !self.accounts.get(key).and_then(|it| it.account()).is_some_and(is_lowered)
     }
 
     /// The counter for a charge at this time. `claimed` are the keys of earlier charges of the same
@@ -80,6 +91,7 @@ impl Shard {
 /// A counter's hits in the window of `at`. Credits have no window, so they always count.
 fn hits_at(account: &Account, at: Wall) -> u64 {
     match account.window {
+        _ if account.is_empty() => 0,
         _ if account.is_endless => account.spent().max(1),
         window if at >= window.ends => 0,
         window if at >= window.starts => account.hits.max(window.hits),

@@ -289,6 +289,10 @@ pub struct LongTerm {
     /// The values of the second key that get their own counter. Requires feature level 21.
     #[prost(uint32, tag = "12")]
     pub values_max: u32,
+    /// If true, a rollback leaves a durable counter as if the charge had never been made. Requires
+    /// feature level 23.
+    #[prost(bool, tag = "13")]
+    pub has_exact_refunds: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -910,6 +914,33 @@ pub struct Account {
     /// Requires feature level 22.
     #[prost(message, repeated, tag = "36")]
     pub refundable: ::prost::alloc::vec::Vec<Refundable>,
+    /// See LongTerm.has_exact_refunds. The fields below require it.
+    #[prost(bool, tag = "37")]
+    pub has_exact_refunds: bool,
+    #[prost(message, repeated, tag = "38")]
+    pub marks: ::prost::alloc::vec::Vec<Mark>,
+    /// Shard.purged_at when the counter was created.
+    #[prost(fixed64, tag = "39")]
+    pub purged_at: u64,
+    /// The hits of the previous window, if that was the first.
+    #[prost(uint64, tag = "40")]
+    pub first_hits: u64,
+}
+/// The hits that a refund has left, in the quota and in its window's total.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Mark {
+    #[prost(fixed64, tag = "1")]
+    pub at: u64,
+    /// Account.cleared_at before the refund.
+    #[prost(fixed64, tag = "2")]
+    pub cleared_at: u64,
+    /// The start of the window.
+    #[prost(fixed64, tag = "3")]
+    pub window: u64,
+    #[prost(uint64, tag = "4")]
+    pub spent: u64,
+    #[prost(uint64, tag = "5")]
+    pub total: u64,
 }
 /// The top-ups that have paid the charges between two times, of which the second is a reset's.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1345,6 +1376,9 @@ pub struct Shard {
     pub clearings: ::prost::alloc::vec::Vec<Clearing>,
     #[prost(fixed64, optional, tag = "17")]
     pub earlier_clearing: ::core::option::Option<u64>,
+    /// The latest purge of a durable counter. Requires feature level 23.
+    #[prost(fixed64, tag = "18")]
+    pub purged_at: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Clearing {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use prost::Message as _;
 use tollgate_core::bill::Bill;
 use tollgate_core::bucket::{
-    Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, Notice,
-    PlainSnapshot, RESETS_MAX, Redating, Refundable, Rollover, WindowTotal, exact_list,
+    Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, MARKS_MAX, Mark,
+    Notice, PlainSnapshot, RESETS_MAX, Redating, Refundable, Rollover, WindowTotal, exact_list,
 };
 use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
@@ -168,6 +168,7 @@ fn write_recent(account: &Account) -> wire::Account {
         notifies: account.notifies,
         keeps_old_days: account.keeps_old_days,
         keeps_books: account.keeps_books,
+        has_exact_refunds: account.has_exact_refunds,
         denied_limit: account.denied_limit,
         start_spent: account.start_spent,
         start_paid_until: account.start_paid_until,
@@ -179,6 +180,9 @@ fn write_recent(account: &Account) -> wire::Account {
         hits_at_top_up: account.hits_at_top_up,
         cleared_at: account.cleared_at.as_nanos(),
         refundable: account.refundable.iter().map(wire::Refundable::from).collect(),
+        marks: account.marks.iter().map(wire::Mark::from).collect(),
+        purged_at: account.purged_at.as_nanos(),
+        first_hits: account.first_hits,
         day: account.day.0.into(),
         day_hits: account.day_hits,
         notices: account.notices.iter().map(notice).collect(),
@@ -218,6 +222,7 @@ impl TryFrom<wire::Account> for Account {
         if message.top_up_ids.len() != message.top_up_hits.len()
             || message.other_limits.len() != message.other_thresholds.len()
             || message.refundable.len() > RESETS_MAX
+            || message.marks.len() > MARKS_MAX
         {
             return Err(InvalidBucketError::Account.into());
         }
@@ -246,6 +251,7 @@ impl TryFrom<wire::Account> for Account {
             notifies: message.notifies,
             keeps_old_days: message.keeps_old_days,
             keeps_books: message.keeps_books,
+            has_exact_refunds: message.has_exact_refunds,
             denied_limit: message.denied_limit,
             start_spent: message.start_spent,
             start_paid_until: message.start_paid_until,
@@ -258,6 +264,9 @@ impl TryFrom<wire::Account> for Account {
             hits_at_top_up: message.hits_at_top_up,
             cleared_at: LogTime::from_nanos(message.cleared_at),
             refundable: exact_list(message.refundable.into_iter().map(Refundable::from)),
+            marks: exact_list(message.marks.into_iter().map(Mark::from)),
+            purged_at: LogTime::from_nanos(message.purged_at),
+            first_hits: message.first_hits,
             day: Day(narrow("account.day", message.day)?),
             day_hits: message.day_hits,
             past: (!message.past.is_empty()).then(|| message.past.into()),
@@ -308,6 +317,20 @@ impl From<wire::Refundable> for Refundable {
     fn from(wire::Refundable { after, until, lasting, expiring }: wire::Refundable) -> Self {
         let (after, until) = (LogTime::from_nanos(after), LogTime::from_nanos(until));
         Self { after, until, lasting, expiring: (!expiring.is_empty()).then(|| expiring.into()) }
+    }
+}
+
+impl From<&Mark> for wire::Mark {
+    fn from(&Mark { at, cleared_at, window, spent, total }: &Mark) -> Self {
+        let (at, cleared_at) = (at.as_nanos(), cleared_at.as_nanos());
+        Self { at, cleared_at, window: window.as_nanos(), spent, total }
+    }
+}
+
+impl From<wire::Mark> for Mark {
+    fn from(wire::Mark { at, cleared_at, window, spent, total }: wire::Mark) -> Self {
+        let (at, cleared_at) = (LogTime::from_nanos(at), LogTime::from_nanos(cleared_at));
+        Self { at, cleared_at, window: Wall::from_nanos(window), spent, total }
     }
 }
 

@@ -137,6 +137,7 @@ fn long_term(number: u64, plain: Quota) -> Quota {
         notifies: plain.tracks_last_request,
         keeps_old_days: number > 12,
         keeps_books: number > 11,
+        has_exact_refunds: number > 12,
         excess: if number == 13 { Excess::Record } else { Excess::Deny },
         ..Quota::per_window(plain.limit, window)
     }

@@ -138,6 +138,7 @@ fn batches(level: u32) -> Vec<Batch> {
     calls.extend((level >= LEVEL_OF_EXACT_DEBT).then(exact_debt));
     calls.extend(bans::calls(level));
     calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
+    calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),

@@ -30,7 +30,8 @@
 /// | 20 | receipts that have their bill's ID |
 /// | 21 | overflow; expiring credits; rollover; thresholds; bans; keys' labels and networks |
 /// | 22 | refunds of top-ups after a reset |
-pub const LEVEL_MAX: u32 = 22;
+/// | 23 | rollbacks that are exact beside refunds and expiring credits |
+pub const LEVEL_MAX: u32 = 23;
 
 /// The first level.
 pub const LEVEL_MIN: u32 = 1;
@@ -110,3 +111,6 @@ pub const LEVEL_OF_PLANS: u32 = 21;
 
 /// The first level at which a refund after a reset returns the top-ups that have paid its charge.
 pub const LEVEL_OF_RESET_REFUNDS: u32 = 22;
+
+/// The first level at which a rollback leaves a durable counter as if its charge had never been made.
+pub const LEVEL_OF_EXACT_REFUNDS: u32 = 23;

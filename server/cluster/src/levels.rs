@@ -11,9 +11,9 @@ use tollgate_core::plan::{INLINE_LABEL, Label};
 use tollgate_raft::meta::{
     LEVEL_MIN, LEVEL_OF_ADMISSIONS, LEVEL_OF_BILLS, LEVEL_OF_BLOCKS, LEVEL_OF_BOOKS,
     LEVEL_OF_CLOCK_REPAIRS, LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS,
-    LEVEL_OF_EXACT_DEBT, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS,
-    LEVEL_OF_PLANS, LEVEL_OF_RESET_REFUNDS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS,
-    LEVEL_OF_UNDONE_DEBT,
+    LEVEL_OF_EXACT_DEBT, LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS,
+    LEVEL_OF_OLD_DAYS, LEVEL_OF_PLANS, LEVEL_OF_RESET_REFUNDS, LEVEL_OF_RESIZING,
+    LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT,
 };
 
 /// The level below which a command has no equivalent. The months of rate-limit files have one: they
@@ -95,6 +95,7 @@ fn downgrade(level: u32, secret: &KeySecret, command: &mut Command) {
         }
         quota.undoes_debt &= level >= LEVEL_OF_UNDONE_DEBT;
         quota.has_exact_debt &= level >= LEVEL_OF_EXACT_DEBT;
+        quota.has_exact_refunds &= level >= LEVEL_OF_EXACT_REFUNDS;
         quota.keeps_books &= level >= LEVEL_OF_BOOKS;
         quota.keeps_old_days &= level >= LEVEL_OF_OLD_DAYS;
         if level < LEVEL_OF_CUSTOMERS && quota.is_long_term() {

@@ -14,7 +14,7 @@ use crate::cluster::{LIMITS, SECTIONS};
 const OLD: &str = "  max_feature_level: 1\n";
 
 /// The newest that this version knows.
-pub(crate) const NEW: u64 = 22;
+pub(crate) const NEW: u64 = 23;
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 

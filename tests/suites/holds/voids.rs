@@ -173,32 +173,55 @@ async fn restored_node_refunds_once() -> anyhow::Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn refund_returns_top_ups_after_a_reset() -> anyhow::Result<()> {
-    let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
-    let limits = "limits: {credits: {by: [client], limit: 100, window: never}}";
-    let mut node = node.sections(limits).start().await?;
-    let run = |node: &Tollgate, line: &str| node.run_json(&Vec::from_iter(line.split(' ')));
-    run(&node, "credits add credits 500 --client acme --id payment")?;
+const CREDITS: &str = "limits: {credits: {by: [client], limit: 100, window: never}}";
+
+/// Spends acme's credits, and returns the request that refunds them.
+async fn spend_credits(node: &Tollgate, hits: u32) -> anyhow::Result<RedeemRequest> {
     let entries =
         &[Entry { key: NAMED_KEY, value: "credits" }, Entry { key: "client", value: "acme" }];
     let charge = DecideRequest {
         domain: NAMED_DOMAIN.into(),
         descriptors: vec![(&Descriptor { entries, limit_override: None, charge: None }).into()],
-        hits_addend: 130,
+        hits_addend: hits,
         wants_receipt: true,
         ..DecideRequest::default()
     };
     let decided = AgentsClient::new(node.channel().await?).decide(charge).await?.into_inner();
-    run(&node, "counters reset credits client=acme --yes")?;
+    Ok(RedeemRequest { receipt: decided.receipt.unwrap_or_default(), ..RedeemRequest::default() })
+}
+
+fn run_line(node: &Tollgate, line: &str) -> anyhow::Result<serde_json::Value> {
+    node.run_json(&Vec::from_iter(line.split(' ')))
+}
+
+#[tokio::test]
+async fn refund_returns_top_ups_after_a_reset() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
+    let mut node = node.sections(CREDITS).start().await?;
+    run_line(&node, "credits add credits 500 --client acme --id payment")?;
+    let redeem = spend_credits(&node, 130).await?;
+    run_line(&node, "counters reset credits client=acme --yes")?;
     node.kill()?;
     node.start_again().await?;
-    ensure!(run(&node, "usage --balances")?["balances"][0]["balance"] == 570);
-    let redeem =
-        RedeemRequest { receipt: decided.receipt.unwrap_or_default(), ..RedeemRequest::default() };
+    ensure!(run_line(&node, "usage --balances")?["balances"][0]["balance"] == 570);
     HoldsClient::new(node.channel().await?).redeem(redeem).await?;
-    let export = run(&node, "usage --balances")?;
+    let export = run_line(&node, "usage --balances")?;
     let credits = &export["balances"][0];
     ensure!(credits["balance"] == 600 && credits["bought"] == 500, "{export}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn refund_leaves_the_hits_after_a_reset() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
+    let mut node = node.sections(CREDITS).start().await?;
+    let redeem = spend_credits(&node, 5).await?;
+    run_line(&node, "counters reset credits client=acme --yes")?;
+    node.kill()?;
+    node.start_again().await?;
+    spend_credits(&node, 4).await?;
+    HoldsClient::new(node.channel().await?).redeem(redeem).await?;
+    let export = run_line(&node, "usage --balances")?;
+    ensure!(export["balances"][0]["balance"] == 96, "{export}");
     Ok(())
 }

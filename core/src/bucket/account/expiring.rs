@@ -4,6 +4,7 @@
 //! with the same expiry share a pool. An expired pool keeps its credits for a while, so that they
 //! return if the clock was wrong. Counters store all this as varints, because most clients have some.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -154,14 +155,64 @@ impl Expiring {
         parts
     }
 
+    /// Adds each part to the pool with its expiry, as credits that were never used.
+    pub(super) fn restore(&mut self, parts: &[(u64, u64)]) {
+        let before = self.left();
+        for &(expires, hits) in parts {
+            self.edit_pool(expires, |left| left.saturating_add(hits));
+        }
+        self.at_top_up = self.at_top_up.saturating_add(self.left() - before);
+    }
+
+    /// Lets the hits after `charged_at` spend the credits in `parts`, if they would have taken those
+    /// first. `parts` then has the expiring credits that remain free.
+    pub(super) fn respend(&mut self, parts: &mut Vec<(u64, u64)>, charged_at: Wall) {
+        let mut free = BTreeMap::<u64, u64>::new();
+        parts.drain(..).for_each(|(expires, hits)| *free.entry(expires).or_default() += hits);
+        for run in std::mem::take(&mut self.runs) {
+            let is_first = |expires: u64| {
+                seconds(run.since) < expires && (run.payer == LASTING || expires < run.payer)
+            };
+            let mut moved = 0;
+            for (&payer, left) in free.iter_mut().filter(|_| run.since > charged_at) {
+                let hits = (run.hits - moved).min(*left);
+                if hits > 0
+                    && is_first(payer)
+                    && self.edit_pool(payer, |it| it.saturating_sub(hits))
+                {
+                    (*left, moved) = (*left - hits, moved + hits);
+                    self.runs.push(Run { payer, hits, ..run });
+                }
+            }
+            if moved == 0 || moved < run.hits {
+                self.runs.push(Run { hits: run.hits - moved, ..run });
+            }
+            if moved > 0 && self.edit_pool(run.payer, |left| left.saturating_add(moved)) {
+                *free.entry(run.payer).or_default() += moved;
+            } else {
+                self.spent = self.spent.saturating_add(moved);
+            }
+        }
+        self.runs.drain(..self.runs.len().saturating_sub(RUNS_MAX));
+        parts.extend(free);
+    }
+
+    /// Changes the credits that a pool has left, and returns whether it exists.
+    fn edit_pool(&mut self, expires: u64, change: impl FnOnce(u64) -> u64) -> bool {
+        let pool = self.position(expires).ok().and_then(|at| self.pools.get_mut(at));
+        pool.map(|pool| pool.left = change(pool.left)).is_some()
+    }
+
     /// Notes who has paid a charge. If several have, later hits start a new run, so that a refund
-    /// of this charge finds only its own.
-    fn add_runs(&mut self, parts: &[(u64, u64)], since: Wall) {
+    /// of this charge finds only its own. So do those after the expiry `passed`.
+    fn add_runs(&mut self, parts: &[(u64, u64)], since: Wall, passed: u64) {
         let is_divided =
             self.runs.pop_if(|run| run.since > since && run.hits == 0).is_some() || parts.len() > 1;
         for &(payer, hits) in parts {
             match self.runs.last_mut() {
-                Some(last) if last.payer == payer => last.hits = last.hits.saturating_add(hits),
+                Some(last) if last.payer == payer && seconds(last.since) >= passed => {
+                    last.hits = last.hits.saturating_add(hits);
+                }
                 _ => self.runs.push(Run { since, payer, hits }),
             }
         }
@@ -249,13 +300,13 @@ impl Account {
 
     /// Spends expiring credits, and returns the hits that the lasting ones must pay.
     pub(super) fn pay_from_expiring(&mut self, hits: u64, now: Wall) -> u64 {
-        let mut rest = hits;
+        let (mut rest, is_exact) = (hits, self.has_exact_refunds);
         self.edit_expiring(|all| {
             let mut parts = all.take(hits);
-            rest -= parts.iter().map(|(_, paid)| paid).sum::<u64>();
+            rest -= sum(&parts);
             all.spent = all.spent.saturating_add(hits - rest);
             parts.extend((rest > 0).then_some((LASTING, rest)));
-            all.add_runs(&parts, now);
+            all.add_runs(&parts, now, if is_exact { all.passed } else { 0 });
         });
         rest
     }
@@ -263,24 +314,45 @@ impl Account {
     /// Returns hits to the credits that had paid last at `charged_at`, even if those have expired
     /// since. Returns the part of the lasting credits.
     pub(super) fn refund_expiring(&mut self, hits: u64, charged_at: Wall) -> u64 {
-        let mut lasting = hits;
+        let (mut parts, is_exact) = (Vec::new(), self.has_exact_refunds);
         self.edit_expiring(|all| {
-            lasting -= all.refund(hits, charged_at).iter().map(|(_, paid)| paid).sum::<u64>();
+            parts = all.refund(hits, charged_at);
+            if is_exact {
+                all.respend(&mut parts, charged_at);
+            }
         });
-        lasting
+        hits - sum(&parts)
     }
 
-    /// Adds each part to the pool with its expiry, as credits that were never used.
-    pub(super) fn restore_expiring(&mut self, parts: &[(u64, u64)]) {
-        self.edit_expiring(|all| {
-            let before = all.left();
-            for &(expires, hits) in parts {
-                if let Some(pool) = all.pools.iter_mut().find(|pool| pool.expires == expires) {
-                    pool.left = pool.left.saturating_add(hits);
-                }
-            }
-            all.at_top_up = all.at_top_up.saturating_add(all.left() - before);
+    /// Starts a new run after a refund, so that a rollback finds the hits that it has left. Joins
+    /// the runs that are older than all marks, so that frequent refunds need no more room.
+    pub(super) fn end_run(&mut self, now: Wall, marks_age: Duration) {
+        self.edit_expiring(|Expiring { runs, pools, .. }| {
+            runs.dedup_by(|next, run| {
+                let between = seconds(run.since) + 1..=seconds(next.since);
+                let is_joined = next.payer == run.payer
+                    && now.since(next.since) >= marks_age
+                    && !pools.iter().any(|pool| between.contains(&pool.expires));
+                run.hits = run.hits.saturating_add(if is_joined { next.hits } else { 0 });
+                is_joined
+            });
+            let since = now.plus(Duration::from_nanos(1));
+            runs.extend(runs.last().map(|&last| Run { since, hits: 0, ..last }));
+            runs.drain(..runs.len().saturating_sub(RUNS_MAX));
         });
+    }
+
+    /// Takes back the credits that a charge from before a reset has freed. Returns the later hits
+    /// that they now pay in place of the lasting ones.
+    pub(super) fn restore_expiring(&mut self, mut parts: Vec<(u64, u64)>, charged_at: Wall) -> u64 {
+        let (freed, is_exact) = (sum(&parts), self.has_exact_refunds);
+        self.edit_expiring(|all| {
+            all.restore(&parts);
+            if is_exact {
+                all.respend(&mut parts, charged_at);
+            }
+        });
+        freed - sum(&parts)
     }
 
     /// Lets the expiring credits pay any debt, which would otherwise outlast them.
@@ -312,6 +384,11 @@ impl Account {
             self.expiring = Some(all.pack());
         }
     }
+}
+
+/// The hits of all pools' parts.
+pub(super) fn sum(parts: &[(u64, u64)]) -> u64 {
+    parts.iter().map(|(_, hits)| hits).sum()
 }
 
 const fn seconds(at: Wall) -> u64 {

@@ -27,6 +27,7 @@ pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
 pub use self::lines::{Line, Span, Terms};
 pub use self::notice::{NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX};
 pub use self::redating::Redating;
+pub use self::refund::{MARKS_MAX, Mark};
 pub use self::reset::{RESETS_MAX, Refundable};
 pub use self::rollover::Rollover;
 use super::Outcome;
@@ -62,6 +63,8 @@ pub struct Account {
     pub keeps_old_days: bool,
     /// See [`Quota::keeps_books`]. Once set, it stays.
     pub keeps_books: bool,
+    /// See [`Quota::has_exact_refunds`]. Once set, it stays.
+    pub has_exact_refunds: bool,
     /// The highest limit under which a denial was noted.
     pub denied_limit: Option<u64>,
     /// The limit's own thresholds, as of the latest charge.
@@ -88,6 +91,12 @@ pub struct Account {
     pub cleared_at: LogTime,
     /// The top-ups that were spent before each of the latest resets.
     pub refundable: ThinVec<Refundable>,
+    /// The hits that the latest refunds have left, oldest first.
+    pub marks: ThinVec<Mark>,
+    /// Its shard's latest purge before it was created. An earlier charge was one of a purged counter.
+    pub purged_at: LogTime,
+    /// The hits of the previous window, if that was its first. Its rollover depends on them.
+    pub first_hits: u64,
     /// The latest date with a metered charge.
     pub day: Day,
     /// The metered hits of that date.
@@ -225,6 +234,12 @@ impl Account {
 
     /// Whether storing it would keep nothing.
     pub(crate) fn is_blank(&self) -> bool {
+        // A new counter would let an earlier charge's rollback take later hits.
+        self.is_empty() && self.lowered_at().is_none()
+    }
+
+    /// Whether it has no hits, credits, history or notices.
+    pub(crate) fn is_empty(&self) -> bool {
         (self.hits, self.granted, self.window.hits, self.day_hits) == (0, 0, 0, 0)
             && self.past.is_none()
             && self.grants.is_none()
@@ -247,7 +262,7 @@ impl Account {
             return Some(ends);
         }
         let kept = match &self.past {
-            _ if self.is_endless || !self.notices.is_empty() => return None,
+            _ if self.is_endless && !self.is_empty() || !self.notices.is_empty() => return None,
             // The next window may have to carry hits of this one.
             None if self.rollover.is_none() => ends.since(starts),
             _ => {
@@ -265,7 +280,7 @@ impl Account {
         if self.expire(now) {
             self.note_thresholds(now);
         }
-        if self.window.hits > 0 || self.is_endless {
+        if self.window.hits > 0 || self.is_endless && !self.is_empty() {
             self.close(now);
             return true;
         }
@@ -287,6 +302,7 @@ impl Account {
             + self.rollover.as_deref().map_or(0, size_of_val)
             + self.thresholds.as_ref().map_or(0, |_| shared(Thresholds::MAX * size_of::<u64>()))
             + self.refundable.iter().map(Refundable::bytes).sum::<usize>()
+            + size_of_val(&*self.marks)
             + size_of_val(&*self.lines)
             + size_of_val(&*self.hits_before_day)
             + size_of_val(&*self.notices)
@@ -318,5 +334,7 @@ fn edit<T, R>(list: &mut ThinVec<T>, change: impl FnOnce(&mut ThinVec<T>) -> R) 
 mod books_tests;
 #[cfg(test)]
 mod plans_tests;
+#[cfg(test)]
+mod refund_tests;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@ use thin_vec::ThinVec;
 
 use super::{Account, WindowTotal, edit};
 use crate::limit::{Day, Quota};
-use crate::time::{Now, Wall, saturating_nanos};
+use crate::time::{LogTime, Now, Wall, saturating_nanos};
 
 /// The offset of the easternmost zone, in minutes: no zone has a later date.
 const UTC_OFFSET_MAX: i16 = 14 * 60;
@@ -57,6 +57,16 @@ impl Account {
         Some(Redating { window, utc_offset })
     }
 
+    /// Moves later resets, refunds and purges back to `now`. Otherwise they would seem to follow
+    /// new charges, whose rollbacks would then return nothing.
+    pub fn cap_times(&mut self, now: LogTime) {
+        let resets = self.refundable.iter_mut().flat_map(|it| [&mut it.after, &mut it.until]);
+        let marks = self.marks.iter_mut().flat_map(|it| [&mut it.at, &mut it.cleared_at]);
+        for at in resets.chain(marks).chain([&mut self.cleared_at, &mut self.purged_at]) {
+            *at = now.min(*at);
+        }
+    }
+
     /// Applies a change, unless its window is not the running one any more.
     pub(crate) fn redate(&mut self, Redating { mut window, utc_offset }: Redating, now: Now) {
         if !(window.starts..window.ends).contains(&now.epoch) || self.window.ends <= now.epoch {
@@ -84,10 +94,8 @@ impl Account {
         self.set_past(history);
         self.redate_lines(first_moved.unwrap_or(window.starts));
         self.hits_before_day = ThinVec::new();
-        self.cleared_at = self.cleared_at.min(now.log);
-        for spent in &mut self.refundable {
-            (spent.after, spent.until) = (spent.after.min(now.log), spent.until.min(now.log));
-        }
+        self.marks = ThinVec::new();
+        self.cap_times(now.log);
         edit(&mut self.notices, |all| {
             all.retain(|it| it.threshold.is_some() || it.window.ends <= now.epoch);
         });

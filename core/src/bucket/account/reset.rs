@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use super::{Account, Expiring, edit};
+use super::expiring::sum;
+use super::{Account, Expiring, Mark, edit};
 use crate::time::{LogTime, Now};
 
 /// The resets with spent top-ups that a counter remembers.
@@ -23,6 +24,10 @@ pub struct Refundable {
 }
 
 impl Refundable {
+    fn expiring(&self) -> Expiring {
+        self.expiring.as_deref().and_then(Expiring::unpack).unwrap_or_default()
+    }
+
     /// Bytes that it holds.
     pub(super) fn bytes(&self) -> usize {
         size_of::<Self>() + self.expiring.as_deref().map_or(0, <[u8]>::len)
@@ -32,6 +37,14 @@ impl Refundable {
 impl Account {
     /// Gives the limit's own hits back. Credits from top-ups stay as they are, and so do the totals.
     pub(in crate::bucket) fn reset(&mut self, now: Now) {
+        let rolls_over = self.has_exact_refunds && self.rollover.is_some();
+        // The hits are those of a closed window, and decide what it leaves.
+        if rolls_over && now.epoch >= self.window.ends {
+            return;
+        }
+        if self.has_exact_refunds {
+            self.expire(now.epoch);
+        }
         if self.is_endless {
             let own = if self.keeps_books { self.start_spent } else { self.limit.unwrap_or(0) };
             let bought = self.hits.saturating_sub(own);
@@ -40,36 +53,59 @@ impl Account {
         self.reset_expiring();
         self.give_back(self.hits, now.epoch);
         self.rearm_notices();
+        if rolls_over {
+            let (cleared_at, window) = (self.cleared_at, self.window.starts);
+            self.add_mark(Mark { at: now.log, cleared_at, window, spent: 0, total: u64::MAX });
+        }
         self.cleared_at = now.log;
     }
 
     /// Remembers the spent top-ups for a reset at `now`.
     pub(crate) fn keep_refundable(&mut self, now: Now) {
         let lasting = self.hits.saturating_sub(self.start_paid_until.max(self.start_spent));
-        let expiring = self.expiring.clone().filter(|_| self.expiring().spent() > 0);
+        let is_exact = self.has_exact_refunds;
+        // Any hits would have spent the expiring credits that an earlier charge gives back.
+        let expiring = self
+            .expiring
+            .clone()
+            .filter(|_| self.expiring().spent() > 0 || is_exact && self.hits > 0);
         if !(self.is_endless && self.keeps_books) || lasting == 0 && expiring.is_none() {
             return;
         }
         let latest = Refundable { after: self.cleared_at, until: now.log, lasting, expiring };
         edit(&mut self.refundable, |all| {
-            all.drain(..usize::from(all.len() >= RESETS_MAX));
             all.push(latest);
+            if all.len() > RESETS_MAX {
+                let unspent = |it: &Refundable| it.lasting == 0 && it.expiring().spent() == 0;
+                all.remove(all.iter().position(|it| is_exact && unspent(it)).unwrap_or(0));
+            }
         });
     }
 
     /// Returns the top-ups that have paid a charge from before a reset.
-    pub(super) fn refund_cleared(&mut self, hits: u64, charged_at: Now) {
-        let has_charge =
-            |it: &&mut Refundable| it.after < charged_at.log && charged_at.log <= it.until;
-        let Some(spent) = self.refundable.iter_mut().find(has_charge) else { return };
-        let mut earlier = spent.expiring.as_deref().and_then(Expiring::unpack).unwrap_or_default();
-        let parts = earlier.refund(hits, charged_at.epoch);
-        spent.expiring = (earlier.spent() > 0).then(|| earlier.pack());
-        let lasting = spent.lasting.min(hits - parts.iter().map(|(_, paid)| paid).sum::<u64>());
-        spent.lasting -= lasting;
-        self.granted = self.granted.saturating_add_unsigned(lasting);
-        self.restore_expiring(&parts);
-        self.pay_debt();
+    pub(super) fn refund_cleared(&mut self, mut hits: u64, charged_at: Now) {
+        let has_charge = |it: &Refundable| it.after < charged_at.log && charged_at.log <= it.until;
+        let Some(first) = self.refundable.iter().position(has_charge) else { return };
+        let (is_exact, mut parts) = (self.has_exact_refunds, Vec::new());
+        let resets = if is_exact { RESETS_MAX } else { 1 };
+        for (number, spent) in self.refundable.iter_mut().skip(first).take(resets).enumerate() {
+            let mut earlier = spent.expiring();
+            match number {
+                0 => parts = earlier.refund(hits, charged_at.epoch),
+                _ => earlier.restore(&parts),
+            }
+            if is_exact {
+                earlier.respend(&mut parts, charged_at.epoch);
+            }
+            spent.expiring.take_if(|_| !is_exact && earlier.spent() == 0);
+            spent.expiring.iter_mut().for_each(|packed| *packed = earlier.pack());
+            let lasting = spent.lasting.min(hits - sum(&parts));
+            spent.lasting -= lasting;
+            self.granted = self.granted.saturating_add_unsigned(lasting);
+            hits = sum(&parts);
+        }
+        let lasting = self.restore_expiring(parts, charged_at.epoch);
+        if is_exact { self.give_back_lasting(lasting) } else { self.pay_debt() }
     }
 }
 

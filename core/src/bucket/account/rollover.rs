@@ -59,6 +59,10 @@ impl Account {
         let mut idle =
             saturating_nanos(next.since(self.window.ends)).saturating_add(length / 2) / length;
         let mut left = self.rollover.as_deref().copied().unwrap_or_default();
+        // A new counter has been idle since the epoch.
+        let is_first = left.from == Wall::default() && left.idle_windows > 0;
+        let is_undoable = self.has_exact_refunds && is_first && self.lowered_at().is_none();
+        self.first_hits = if is_undoable { self.hits } else { 0 };
         if left.has_hits || self.hits > 0 {
             let unused = i128::from(limit) + i128::from(had) - i128::from(hits);
             let unused = unused.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
@@ -73,10 +77,14 @@ impl Account {
         self.rollover = Some(Box::new(Rollover { cap, from: self.window.starts, ..left }));
     }
 
-    /// Rolls over the hits that a closed window gets back.
+    /// Rolls over the hits that a closed window gets back, unless the client has then had none yet.
     pub(super) fn refund_closed(&mut self, hits: u64, charged_at: Wall) {
         if let Some(rollover) = self.rollover.as_mut().filter(|it| it.from <= charged_at) {
             rollover.unused = rollover.unused.saturating_add_unsigned(hits);
+            if (1..=hits).contains(&self.first_hits) {
+                **rollover = Rollover { has_hits: rollover.has_hits, ..Rollover::default() };
+            }
+            self.first_hits = self.first_hits.saturating_sub(hits);
         }
     }
 }

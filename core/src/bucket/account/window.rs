@@ -16,6 +16,7 @@ impl Account {
     pub(super) fn advance(&mut self, quota: &Quota, now: Now) {
         (self.is_endless, self.notifies) = (quota.window.is_endless(), quota.notifies);
         self.keeps_old_days = quota.keeps_old_days;
+        self.has_exact_refunds |= quota.has_exact_refunds;
         if quota.keeps_books {
             self.open_books(quota);
         }

@@ -39,6 +39,7 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
         leases: write_leases(&snapshot.leases),
         clearings: snapshot.clearings.recent.iter().map(clearing).collect(),
         earlier_clearing: snapshot.clearings.earlier.map(LogTime::as_nanos),
+        purged_at: snapshot.clearings.purged_at.as_nanos(),
     }));
     for slot in snapshot.cells.into_iter().flatten() {
         push(Kind::Slot(wire::Slot {
@@ -100,8 +101,9 @@ impl ShardBuilder {
         )?;
         let recent = record.clearings.iter().map(|it| (it.key_low, LogTime::from_nanos(it.at)));
         let earlier = record.earlier_clearing.map(LogTime::from_nanos);
+        let purged_at = LogTime::from_nanos(record.purged_at);
         let snapshot = ShardSnapshot {
-            clearings: Clearings { recent: recent.collect(), earlier },
+            clearings: Clearings { recent: recent.collect(), earlier, purged_at },
             bounds: ShardBounds {
                 keys_max: read_size("shard.keys_max", record.keys_max)?,
                 bytes_max: read_size("shard.bytes_max", record.bytes_max)?,

@@ -6,7 +6,8 @@ use tollgate_core::limit::{Overflow, Portion, Thresholds};
 
 use super::*;
 use crate::meta::{
-    LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_ONE_REFUND, LEVEL_OF_PLANS, LEVEL_OF_RESET_REFUNDS,
+    LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_ONE_REFUND, LEVEL_OF_PLANS,
+    LEVEL_OF_RESET_REFUNDS,
 };
 
 /// A metered month and credits, with top-ups, notices and a deletion.
@@ -156,6 +157,27 @@ pub(super) fn reset_refund(level: u32, charged_at: Now) -> Vec<Call> {
         Command::Charge { charges: vec![op(18)], atomicity: Atomicity::All },
         Command::Reset { keys: vec![op(0).key], keeps_refunds: true },
         Command::RollBack { charges: vec![op(2)], charged_at },
+    ];
+    all.map(Call::new).into()
+}
+
+/// A rollback after a later charge and a refund, which frees credits that expire.
+pub(super) fn exact_refund(level: u32, charged_at: Now) -> Vec<Call> {
+    let (LEVEL_OF_EXACT_REFUNDS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0))
+    else {
+        return Vec::new();
+    };
+    let (key, quota) = (Key::from_halves(61, 61), Quota { has_exact_refunds: true, ..op.quota });
+    let op = |charge| ChargeOp { key, quota, charge, ..(*op).clone() };
+    let charge = |it| Command::Charge { charges: vec![op(it)], atomicity: Atomicity::All };
+    let expires = Some(Wall::from_nanos(1_800_000_000_000_000_000));
+    let grant = Grant { hits: 5, expires, ..Grant::default() };
+    let all = [
+        Command::TopUp { op: Box::new(op(Charge::Hits(0))), grant },
+        charge(Charge::Hits(8)),
+        charge(Charge::Refund(5)),
+        charge(Charge::Hits(6)),
+        Command::RollBack { charges: vec![op(Charge::Hits(8))], charged_at },
     ];
     all.map(Call::new).into()
 }

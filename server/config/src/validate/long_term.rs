@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tollgate_auth::LimitAttribute;
 use tollgate_core::limit::{Algorithm, Alignment, Calendar, Quota, Storage, Unit};
-use tollgate_raft::meta::{LEVEL_OF_BOOKS, LEVEL_OF_CUSTOMERS};
+use tollgate_raft::meta::{LEVEL_OF_BOOKS, LEVEL_OF_CUSTOMERS, LEVEL_OF_EXACT_REFUNDS};
 
 use super::{Field, Inputs};
 use crate::calendar::ZonedCalendar;
@@ -54,10 +54,11 @@ pub(super) fn validate(
     let mut events = config.webhooks.values().flat_map(|webhook| webhook.events());
     let notifies = events.any(|event| *event != WebhookEvent::RolloutEnded);
     // A single node's ledger knows no feature level, and an earlier version must open its journal.
-    let keeps_books =
-        !(1..LEVEL_OF_BOOKS.into()).contains(&config.cluster.max_feature_level.unchecked);
-    let storage = Storage::Durable;
-    (Quota { storage, notifies, keeps_old_days: true, keeps_books, ..quota }, calendar)
+    let allows =
+        |level: u32| !(1..level.into()).contains(&config.cluster.max_feature_level.unchecked);
+    let (keeps_books, has_exact_refunds) = (allows(LEVEL_OF_BOOKS), allows(LEVEL_OF_EXACT_REFUNDS));
+    let quota = Quota { keeps_books, has_exact_refunds, ..quota };
+    (Quota { storage: Storage::Durable, notifies, keeps_old_days: true, ..quota }, calendar)
 }
 
 /// Warns if `ratelimit.calendar_month` counts in memory alone.
