@@ -66,7 +66,7 @@ fn denied_client_is_limited_for_seconds() {
     for (millis, remaining) in [(600, 1), (2_000, 2), (7_000, 2)] {
         fixture.clock.advance(Duration::from_millis(millis));
         if let (7_000, Some(ledger)) = (millis, fixture.decider.ledger().local()) {
-            (0..30).for_each(|_| ledger.sweep(fixture.decider.now()));
+            (0..30).for_each(|_| ledger.sweep(&|| fixture.decider.now()));
             assert_eq!(ledger.totals().keys, 0);
         }
         let rows = over(&fixture);

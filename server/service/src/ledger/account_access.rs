@@ -9,11 +9,14 @@ pub(crate) struct AccountAccess {
     pub(super) is_change: bool,
     /// See [`Command::may_clear`].
     pub(super) may_clear: bool,
+    /// Whether it may let other requests' admissions expire, which spends their estimates.
+    pub(super) may_expire: bool,
 }
 
 impl From<&Command> for AccountAccess {
     fn from(command: &Command) -> Self {
-        Self { is_change: changes_accounts(command), may_clear: command.may_clear() }
+        let may_expire = matches!(command, Command::Hold { .. } | Command::Admit { .. });
+        Self { is_change: changes_accounts(command), may_clear: command.may_clear(), may_expire }
     }
 }
 
@@ -22,11 +25,12 @@ impl From<&Plan<'_>> for AccountAccess {
     fn from(plan: &Plan<'_>) -> Self {
         let is_change = plan.operations.iter().any(|op| op.quota.is_durable());
         let may_clear = plan.operations.iter().any(|op| op.quota.may_be_cleared_by(op.charge));
-        Self { is_change, may_clear }
+        Self { is_change, may_clear, may_expire: false }
     }
 }
 
-/// Whether a command may change a durable counter. Only the ledger knows that of a settlement.
+/// Whether a command may change a durable counter. Only the ledger knows that of a settlement
+/// or a reset.
 fn changes_accounts(command: &Command) -> bool {
     match command {
         Command::Charge { charges, .. } | Command::RollBack { charges, .. } => {

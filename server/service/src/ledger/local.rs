@@ -116,7 +116,8 @@ impl LocalLedger {
             return Err(LedgerError::DiskFault);
         }
         let _exclusive = access.may_clear.then(|| self.clearing.write());
-        let _shared = (access.is_change && !access.may_clear).then(|| self.clearing.read());
+        let may_spend = access.is_change || access.may_expire;
+        let _shared = (may_spend && !access.may_clear).then(|| self.clearing.read());
         let result = call();
         if is_refused() { Err(LedgerError::DiskFault) } else { Ok(result) }
     }
@@ -157,7 +158,12 @@ impl LocalLedger {
         command: &Command,
         clock: &dyn Fn() -> Now,
     ) -> Result<LedgerReply, LedgerError> {
-        self.journaled(command.into(), || {
+        let mut access = AccountAccess::from(command);
+        if let Command::Reset { keys, .. } = command {
+            let is_durable = |&key| self.read(key, |shard| shard.accounts().get(key).is_some());
+            access.is_change = keys.iter().filter_map(is_durable).any(|it| it);
+        }
+        self.journaled(access, || {
             let mut transaction = self.begin(clock);
             let reply = ledger::execute(&mut transaction, command)?;
             Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
@@ -175,7 +181,7 @@ impl LocalLedger {
     ) -> Result<LedgerReply, LedgerError> {
         let is_change =
             holds.iter().map(|it| &it.op).chain(charges).any(|op| op.quota.is_durable());
-        self.journaled(AccountAccess { is_change, may_clear: false }, || {
+        self.journaled(AccountAccess { is_change, may_clear: false, may_expire: true }, || {
             let mut transaction = self.begin_with_reservations(clock);
             let reply = ledger::admit(&mut transaction, id, holds, charges)?;
             Ok(LedgerReply { reply, at: transaction.now, is_replay: false })
@@ -244,7 +250,8 @@ impl LocalLedger {
 
     /// Ends expired leases and reservations, and frees expired buckets in a part of every shard, so
     /// that an idle ledger empties too. Closes the ended windows of some durable counters.
-    pub fn sweep(&self, now: Now) {
+    pub fn sweep(&self, clock: &dyn Fn() -> Now) {
+        let now = clock();
         let each = (ACCOUNTS_PER_SWEEP * 4).div_ceil(self.shards.len());
         for shard in &self.shards {
             let mut shard = shard.lock();
@@ -255,7 +262,11 @@ impl LocalLedger {
             self.write_changes(&mut shard);
         }
         self.bills.lock().sweep(now.log);
-        let sweep = || ledger::sweep_reservations(&mut self.begin(&|| now), RESERVATIONS_PER_LOCK);
+        let sweep = || {
+            // A late cost takes an estimate back by the time of its charge.
+            let _shared = self.clearing.read();
+            ledger::sweep_reservations(&mut self.begin(clock), RESERVATIONS_PER_LOCK)
+        };
         while sweep() == RESERVATIONS_PER_LOCK {}
     }
 
@@ -285,6 +296,7 @@ impl Shards for LocalLedger {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
     use std::thread;
     use std::time::Duration;
 
@@ -334,6 +346,19 @@ mod tests {
             let hits = ledger.read(key, |shard| Some(shard.accounts().get(key)?.account()?.hits));
             assert_eq!(hits.flatten().unwrap_or(0), 0, "{clear:?}");
         }
+    }
+
+    #[test]
+    fn no_counter_is_cleared_while_admissions_expire() {
+        let (ledger, is_locked) = (LocalLedger::new(SHARD_MIN, Now::default()), Cell::new(false));
+        let clock = || {
+            is_locked.set(ledger.clearing.try_write().is_none());
+            Now::default()
+        };
+        ledger.sweep(&clock);
+        assert!(is_locked.take());
+        ledger.admit(ReservationId::from_halves(1, 1), &[], &[], &clock).unwrap();
+        assert!(is_locked.take());
     }
 
     #[test]

@@ -223,7 +223,7 @@ impl Ledger {
         self.time.discipline(monotonic, self.clock.wall());
         let now = self.time.now(monotonic);
         if let Some(local) = self.local().or(self.fallback.counters.get()) {
-            local.sweep(now);
+            local.sweep(&|| self.local_now());
         }
         now
     }

@@ -260,7 +260,7 @@ impl<'a> Product<'a> {
         self.registry.follow_records().now_or_never();
         let ledger = self.decider.ledger();
         match ledger.local() {
-            Some(local) => local.sweep(self.decider.now()),
+            Some(local) => local.sweep(&|| self.decider.now()),
             None => drop(ledger.execute(Call::new(Command::Tick), None).block_on()),
         }
     }

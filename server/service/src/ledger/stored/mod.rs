@@ -152,7 +152,7 @@ impl StoredCounters {
                 (LocalLedger::new(bounds, time.now(monotonic)), time)
             }
         };
-        let mut replayed = replay(&mut files, &local)?;
+        let mut replayed = replay(&mut files, &local, time.now(monotonic).log)?;
         if !is_restored {
             let open = std::mem::take(&mut replayed.admissions).into_values();
             admissions::restore(&files, open, &local, time.now(monotonic));

@@ -8,10 +8,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
+use tollgate_core::bucket::Bucket;
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::reservation::{Reservation, ReservationId};
 use tollgate_core::store::DurableCounter;
+use tollgate_core::time::LogTime;
 use tollgate_proto::log::JournalRecord;
 
 use super::end::FileEnd;
@@ -35,10 +37,14 @@ pub(super) struct Replayed {
 }
 
 /// Reads the journal into `ledger`, and reports damage to `files`.
-pub(super) fn replay(files: &mut Inventory, ledger: &LocalLedger) -> io::Result<Replayed> {
+pub(super) fn replay(
+    files: &mut Inventory,
+    ledger: &LocalLedger,
+    now: LogTime,
+) -> io::Result<Replayed> {
     let mut replayed = Replayed::default();
     let (doubtful, baseless, admissions) = Default::default();
-    let mut replay = Replay { files, ledger, doubtful, baseless, admissions };
+    let mut replay = Replay { files, ledger, now, doubtful, baseless, admissions };
     let numbers = replay.files.journals.clone();
     for &number in &numbers {
         let path = journal_path(&replay.files.dir, number);
@@ -60,6 +66,7 @@ pub(super) fn replay(files: &mut Inventory, ledger: &LocalLedger) -> io::Result<
 struct Replay<'a> {
     files: &'a mut Inventory,
     ledger: &'a LocalLedger,
+    now: LogTime,
     /// The counters in records that decode in spite of a wrong checksum.
     doubtful: BTreeMap<Key, DurableCounter>,
     /// The counters that were rebuilt from a partial record.
@@ -118,7 +125,7 @@ impl Replay<'_> {
         let key = record.key;
         let Some(mut shard) = self.ledger.shard(key).map(Mutex::lock) else { return };
         let before = shard.accounts().get(key);
-        let counter = match record.partial() {
+        let mut counter = match record.partial() {
             // Without damage, a compaction repeats such a counter in full.
             Some(recent) if before.is_none() && !self.files.losses.is_empty() => {
                 self.baseless.insert(key);
@@ -131,6 +138,10 @@ impl Replay<'_> {
                 record.apply(before)
             }
         };
+        // After a crash, time starts from the wall clock, which may have gone back.
+        if let Some(DurableCounter { bucket: Bucket::Account(account), .. }) = &mut counter {
+            account.cap_times(self.now);
+        }
         shard.accounts_mut().set(key, counter);
     }
 

@@ -5,7 +5,9 @@ use std::fs;
 use tempfile::TempDir;
 use tollgate_config::ResponseOptions;
 use tollgate_core::bill::{BillId, BillKind, BillTag};
-use tollgate_core::command::{ChargeOp, FinalCost, HashSlot, HoldAction, HoldOp, HoldUpdate};
+use tollgate_core::command::{
+    ChargeOp, Command, FinalCost, HashSlot, HoldAction, HoldOp, HoldUpdate,
+};
 use tollgate_core::descriptor::{Charge, Descriptor, Entry, Request};
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY, Quota, Storage, Unit};
@@ -15,6 +17,7 @@ use tollgate_testing::block_on::BlockOn as _;
 
 use super::*;
 use crate::decide::{CallOptions, CheckResult, Decider};
+use crate::ledger::LedgerError;
 use crate::snapshot::ActiveConfig;
 
 const FILE: &str = "node: {data_dir: data}
@@ -131,6 +134,51 @@ fn deleted_journal_is_written_again() {
     node.hit("monthly", "a");
     node.stop();
     assert_eq!(Node::start(&dir, START, 1_000).hit("monthly", "a"), 98);
+}
+
+fn durable_keys(local: &LocalLedger) -> Vec<Key> {
+    let mut keys = Vec::new();
+    local.visit_shards(|shard| keys.extend(shard.accounts().iter_after(None).map(|it| it.0)));
+    keys
+}
+
+#[test]
+fn reset_under_a_fast_clock_blocks_no_later_refund() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir, START.plus(Duration::from_secs(600)), 1_000);
+    node.hit("monthly", "a");
+    let (ledger, id) = (&node.stored.ledger, BillId::default());
+    let reset = Command::Reset { keys: durable_keys(ledger.local().unwrap()), keeps_refunds: true };
+    ledger.local().unwrap().execute(&reset, &|| ledger.local_now()).unwrap();
+    drop(node);
+    let (bounds, clock) = (
+        ShardBounds { keys_max: 1_000, bytes_max: 1 << 30 },
+        Arc::new(ManualClock::starting_at(START)),
+    );
+    let node =
+        Node::new(StoredCounters::open(dir.path(), bounds, Arc::clone(&clock) as _).unwrap());
+    clock.advance(Duration::from_secs(1));
+    node.check("monthly", "a", Some(BillTag::new(BillKind::Numbered, id)), |_| ());
+    let void = RedeemRequest { bills: vec![id.into()], ..RedeemRequest::default() };
+    assert!(node.decider.redeem(&void).block_on().refunded);
+    assert_eq!(node.hit("monthly", "a"), 99);
+}
+
+#[test]
+fn failed_journal_refuses_a_durable_reset() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir, START, 1_000);
+    node.hit("monthly", "a");
+    journals(&dir).iter().for_each(|file| fs::remove_file(file).unwrap());
+    let ledger = &node.stored.ledger;
+    let (local, journal) = ledger.journal().unwrap();
+    journal.check_file();
+    let reset =
+        |keys| local.execute(&Command::Reset { keys, keeps_refunds: true }, &|| ledger.local_now());
+    assert!(matches!(reset(durable_keys(local)), Err(LedgerError::DiskFault)));
+    assert!(reset(vec![Key::from_halves(1, 1)]).is_ok());
+    journal.maintain(local);
+    assert_eq!(node.hit("monthly", "a"), 98);
 }
 
 /// Starts a request that holds 7 hits.
