@@ -5,8 +5,16 @@ use std::collections::BTreeMap;
 /// The day on which a credit expires; `None` for a lasting one.
 pub(super) type Payer = Option<u64>;
 
+struct Hit {
+    charge: usize,
+    day: u64,
+    payer: Payer,
+}
+
 #[derive(Default)]
 pub(super) struct Credits {
+    /// Oldest first.
+    hits: Vec<Hit>,
     /// The amount of each ID, and whether it expires.
     payments: BTreeMap<u64, (u64, bool)>,
     /// The unspent credits, by the day on which they expire.
@@ -51,19 +59,35 @@ impl Credits {
         true
     }
 
-    /// Returns the payer of each hit.
-    pub(super) fn spend(&mut self, hits: u64, start: u64, day: u64) -> Vec<Payer> {
-        let payers: Vec<_> = (0..hits).map(|_| self.take(day)).collect();
-        let lasting = payers.iter().filter(|payer| payer.is_none()).count() as u64;
+    pub(super) fn spend(&mut self, charge: usize, hits: u64, start: u64, day: u64) {
+        let mut lasting = 0;
+        for _ in 0..hits {
+            let payer = self.take(day);
+            lasting += u64::from(payer.is_none());
+            self.hits.push(Hit { charge, day, payer });
+        }
         self.lasting -= lasting as i64;
         if hits > 0 {
             self.cover(start, lasting);
         }
-        payers
     }
 
-    pub(super) fn refund(&mut self, payers: Vec<Payer>, day: u64) {
-        for payer in payers {
+    pub(super) fn hits_of(&self, charge: usize) -> u64 {
+        self.hits.iter().filter(|hit| hit.charge == charge).count() as u64
+    }
+
+    /// Refunds the last hits of a charge.
+    pub(super) fn refund(&mut self, charge: usize, hits: u64, day: u64) {
+        for _ in 0..hits {
+            let at = self.hits.iter().rposition(|hit| hit.charge == charge).unwrap();
+            let mut payer = self.hits.remove(at).payer;
+            // A later hit takes the free credit if it would have spent it first, and frees its own.
+            for later in &mut self.hits[at..] {
+                let usable = later.day + 1..later.payer.unwrap_or(u64::MAX);
+                if payer.is_some_and(|expires| usable.contains(&expires)) {
+                    std::mem::swap(&mut payer, &mut later.payer);
+                }
+            }
             match payer {
                 Some(expires) => *self.expiring.entry(expires).or_default() += 1,
                 None if self.spent_since > 0 => self.spent_since -= 1,

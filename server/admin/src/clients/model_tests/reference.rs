@@ -84,7 +84,6 @@ struct Charge {
     month: usize,
     /// The hits of the monthly quota.
     hits: u64,
-    payers: Vec<Payer>,
     is_estimated: bool,
 }
 
@@ -184,10 +183,14 @@ impl Reference {
         let refund = std::mem::replace(&mut charge.hits, kept) - kept;
         charge.is_estimated = is_estimated;
         self.unused += if charge.month < month { refund as i64 } else { 0 };
+        // Rollover starts with the first hit that stays.
+        if self.charges.iter().all(|charge| charge.hits == 0 || charge.month == month) {
+            (self.unused, self.idle) = (0, [0, 0]);
+        }
         let rest = if request.file.overflows { cost - kept } else { cost };
-        let paid = rest.min(charge.payers.len() as u64);
-        self.credits.refund(charge.payers.split_off(paid as usize), self.day);
-        self.charge(request, rest - paid, is_estimated);
+        let paid = self.credits.hits_of(earlier);
+        self.credits.refund(earlier, paid.saturating_sub(rest), self.day);
+        self.charge(request, rest.saturating_sub(paid), is_estimated);
         // A counter without hits is not stored.
         if self.charges.iter().all(|charge| charge.hits == 0) && self.rolled_over(u64::MAX) == 0 {
             self.latest_quota = 0;
@@ -226,7 +229,7 @@ impl Reference {
 
     pub(super) fn books(&self) -> Books {
         let mut totals = BTreeMap::<_, [u64; 2]>::new();
-        for &Charge { request, month, hits, is_estimated, .. } in
+        for &Charge { request, month, hits, is_estimated } in
             self.charges.iter().filter(|it| it.hits > 0)
         {
             let (year, number) = (2026 + month.div_ceil(12), (month + 11) % 12 + 1);
@@ -247,10 +250,10 @@ impl Reference {
             (request.file.monthly(request.is_pro), request.file.credits(request.is_pro));
         let hits = if request.file.overflows { cost.min(self.allowance(quota)) } else { cost };
         let rest = if request.file.overflows { cost - hits } else { cost };
-        let payers = self.credits.spend(rest, start, self.day);
+        self.credits.spend(self.charges.len(), rest, start, self.day);
         self.has_hits |= hits > 0;
         self.latest_quota = if hits > 0 { quota } else { self.latest_quota };
-        self.charges.push(Charge { request, month: self.month(), hits, payers, is_estimated });
+        self.charges.push(Charge { request, month: self.month(), hits, is_estimated });
         self.charges.len() - 1
     }
 
