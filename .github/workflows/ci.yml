@@ -24,6 +24,16 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: client/go/go.mod
+          cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: client/typescript/package.json
       - name: Install the release toolchain
         run: |
           version=$(sed -n 's/^rust-version = "\([^"]*\)".*/\1/p' Cargo.toml)

@@ -11,7 +11,7 @@ func (m *mock) admin() *Admin { return must(NewAdmin(WithEndpoints(m.URL))) }
 
 func TestUpsertOmitsUnsetFields(t *testing.T) {
 	m := newMock(t, script{"a?b": {ok(`{"after":{"warnings":["unknown tier"]}}`)}})
-	record := must(m.admin().UpsertClient(background, "a?b", ClientChange{Tier: Ptr("Pro")}))
+	record := must(m.admin().UpsertClient(background, "a?b", ClientChange{Tier: new("Pro")}))
 	expect(t, "map[tier:Pro] [unknown tier]", m.call("a?b", 0), record.Warnings)
 }
 

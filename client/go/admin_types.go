@@ -3,7 +3,9 @@ package tollgate
 import "time"
 
 // Ptr returns a pointer to value, for optional fields.
-func Ptr[T any](value T) *T { return &value }
+//
+//go:fix inline
+func Ptr[T any](value T) *T { return new(value) }
 
 // A ClientChange sets fields of a customer's record. The fields that it leaves out stay.
 type ClientChange struct {

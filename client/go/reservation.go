@@ -19,7 +19,7 @@ type Reservation struct {
 // Any goroutine may call it until the work returns.
 func (r *Reservation) SetCost(hits int64) {
 	if hits >= 0 {
-		r.cost.Store(Ptr(min(hits, hitsMax)))
+		r.cost.Store(new(min(hits, hitsMax)))
 	}
 }
 
@@ -61,7 +61,7 @@ func (c *Client) Reserve(
 	}
 	if reservation.Proceed {
 		if err = work(ctx, &reservation); err == nil {
-			reservation.cost.CompareAndSwap(nil, Ptr(cmp.Or(check.Hits, 1)))
+			reservation.cost.CompareAndSwap(nil, new(cmp.Or(check.Hits, 1)))
 		}
 	}
 	return reservation.Result, err

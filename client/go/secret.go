@@ -65,8 +65,6 @@ func redact(message, token string, request []byte) string {
 
 func randomID() string {
 	var id [16]byte
-	if _, err := rand.Read(id[:]); err != nil {
-		panic(err) // as rand.Read itself does from Go 1.24 on
-	}
+	rand.Read(id[:]) // never returns an error
 	return hex.EncodeToString(id[:])
 }

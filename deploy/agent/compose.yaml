@@ -25,7 +25,7 @@ services:
       tollgate: {condition: service_healthy}
 
   envoy:
-    image: docker.io/envoyproxy/envoy:v1.40.0
+    image: docker.io/envoyproxy/envoy:v1.40.2
     command: [envoy, --config-path, /etc/envoy/envoy.yaml]
     volumes: ["./envoy.yaml:/etc/envoy/envoy.yaml:ro"]
     ports: ["127.0.0.1:10000:10000"]

@@ -109,8 +109,7 @@ class Process:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._child.pid, number)
             # One thread takes the signal, and the others serve on until it has been scheduled.
-            # On macOS, Python has `waitid` from 3.13.
-            if number == signal.SIGSTOP and hasattr(os, "waitid"):
+            if number == signal.SIGSTOP:
                 os.waitid(os.P_PID, self._child.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def wait(self, seconds: float = WAIT_SECONDS) -> int:

@@ -5,10 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 # Far above what a start, an election or a request takes on a busy machine.
 WAIT_SECONDS = 60
@@ -23,7 +19,7 @@ class NotYet(Failure):
     """A failure that `eventually` retries."""
 
 
-def eventually(probe: Callable[[], R], seconds: float = WAIT_SECONDS) -> R:
+def eventually[R](probe: Callable[[], R], seconds: float = WAIT_SECONDS) -> R:
     deadline = time.monotonic() + seconds
     while True:
         try:
@@ -34,7 +30,7 @@ def eventually(probe: Callable[[], R], seconds: float = WAIT_SECONDS) -> R:
         time.sleep(POLL_SECONDS)
 
 
-def in_parallel(work: Callable[[T], R], items: Sequence[T]) -> list[R]:
+def in_parallel[T, R](work: Callable[[T], R], items: Sequence[T]) -> list[R]:
     """Works on all items at once, and reports all their failures together."""
     pool = ThreadPoolExecutor(max(1, len(items)))
     futures = [pool.submit(work, item) for item in items]

@@ -16,7 +16,7 @@ from support import ROOT, attempt, expect, run, wait_until
 
 HERE = Path(__file__).parent
 COMPOSE = ROOT / "deploy/compose"
-PYTHON_IMAGE = "docker.io/library/python:3.13.7-alpine"
+PYTHON_IMAGE = "docker.io/library/python:3.15.1-alpine"
 CALLERS = ["envoy", "service", "keep-alive", "limited", "edge"]
 # Three seconds of each caller's requests.
 STEADY_CALLS = 60

@@ -10,13 +10,10 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 ROOT = Path(__file__).resolve().parents[2]
 VERSION = re.findall(r'(?m)^version = "(.*?)"', (ROOT / "Cargo.toml").read_text())[0]
 POLL_SECONDS = 0.25
-
-T = TypeVar("T")
 
 
 class Failure(Exception):
@@ -69,7 +66,7 @@ def run(
     return result.stdout
 
 
-def wait_until(
+def wait_until[T](
     what: str, seconds: float, probe: Callable[[], T | None], poll_seconds: float = POLL_SECONDS
 ) -> T:
     """Polls until `probe` returns a true value. A `Failure` counts as not yet."""

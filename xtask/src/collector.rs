@@ -32,6 +32,6 @@ fn build(workspace: &Workspace) -> Result<PathBuf> {
     go.args(["build", "-gcflags=all=-N -l", "-ldflags=-s -w", "-o"]).arg(&binary);
     go.env("CGO_ENABLED", "0").current_dir(workspace.root.join(SOURCE));
     process::run(&mut go)
-        .context("cannot build the Collector, which needs Go 1.26 and its module proxy")?;
+        .context("cannot build the Collector, which needs Go 1.27 and its module proxy")?;
     Ok(binary)
 }

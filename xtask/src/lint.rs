@@ -25,7 +25,7 @@ const ACTIONLINT: &str = "actionlint=1.7.12";
 const ESLINT: &str = "eslint/bin/eslint.js";
 const TSC: &str = "typescript/bin/tsc";
 const MYPY: &str = "mypy==2.5.0";
-const RUFF: &str = "ruff==0.17.8";
+const RUFF: &str = "ruff==0.17.9";
 
 /// Runs the checks; fails if they cannot run.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {
@@ -62,7 +62,7 @@ fn python(workspace: &Workspace) -> Result<Option<String>> {
         Ok(ruff) => ruff,
         Err(error) => return Ok(Some(format!("Ruff cannot be installed: {error:#}"))),
     };
-    let python = ["check", "--no-cache", "--target-version", "py39", "--exclude", "target", "."];
+    let python = ["check", "--no-cache", "--target-version", "py315", "--exclude", "target", "."];
     process::run(Command::new(ruff).args(python).current_dir(&workspace.root))?;
     // mypy takes the types of imported packages from this environment.
     let environment = match clients::python(workspace) {

@@ -16,7 +16,7 @@ const LLAMA: &str = "llama.cpp=9222=cpu*";
 
 /// The two clients, and what downloads and converts the model.
 const PACKAGES: [&str; 4] =
-    ["openai==3.76.1", "anthropic==2.25.0", "huggingface-hub==2.8.0", "gguf==0.19.0"];
+    ["openai==3.80.0", "anthropic==2.25.0", "huggingface-hub==2.10.0", "gguf==0.19.0"];
 
 /// Runs the checks through the edge and through Envoy.
 pub(crate) fn run(workspace: &Workspace) -> Result<()> {

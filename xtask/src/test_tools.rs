@@ -19,15 +19,15 @@ use crate::{process, setup};
 /// issuer.
 const NODE_PACKAGES: [&str; 5] = [
     "playwright-core@1.66.1",
-    "axe-core@4.14.1",
+    "axe-core@4.14.2",
     "express@5.3.0",
     "method-override@3.0.0",
-    "oidc-provider@9.16.1",
+    "oidc-provider@9.17.0",
 ];
 
-/// These packages check the dashboard's JavaScript. ESLint 10 has dependencies that need Node 22.
+/// These packages check the dashboard's JavaScript.
 const LINT_PACKAGES: [&str; 4] =
-    ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1", "typescript@5.9.3"];
+    ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.16.0", "typescript@7.1.2"];
 
 const HELM: &str = "kubernetes-helm=4.2";
 const OAUTH2_PROXY: &str = "oauth2-proxy=7.15";

@@ -40,7 +40,7 @@ interface Shared {
   running: Map<string, WeakRef<Call>>;
   /** The innermost Fetch-style call on each of Node's requests. */
   around: WeakMap<IncomingMessage, Call>;
-  /** Exists once Fetch-style handlers are in use, because it slows every promise in Node 20. */
+  /** Exists once Fetch-style handlers are in use, because it can slow every promise. */
   context?: AsyncLocalStorage<{ call?: Call; incoming?: Incoming | undefined }> | undefined;
   hasFetchHandlers?: boolean;
   hasExpress?: boolean;
@@ -105,7 +105,7 @@ export function beginCall(request: Request, handler: unknown, args: unknown[]): 
     return [incoming, req, arg];
   });
   const incoming = [...passed, outer?.incoming, shared.context?.getStore()?.incoming]
-    .filter((at): at is Incoming => "rawHeaders" in Object(at))
+    .filter((at): at is Incoming => "rawHeaders" in (Object(at) as object))
     .find((at) => hasPathOf(at, request));
   const caller = shared.context?.getStore()?.call;
   const isSubrequest = outer

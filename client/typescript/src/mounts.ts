@@ -76,7 +76,8 @@ export function findSent(call: Call, request: Request, args: unknown[]): string 
   if (shown !== undefined) return shown;
   if (hasPeerInBun(request, args[0]) || !trySetHeader(request, CALL_HEADER)) return request.url;
   // Hono's `app.mount` always passes a second argument: the context of Workers, or undefined.
-  const isMount = args.length === 2 && (args[1] === undefined || "waitUntil" in Object(args[1]));
+  const isMount =
+    args.length === 2 && (args[1] === undefined || "waitUntil" in (Object(args[1]) as object));
   if (known !== undefined) return isMount ? UNKNOWN_PATH : request.url;
   const own = targetInside(request);
   if (own !== undefined) return own;
@@ -118,7 +119,7 @@ function targetOf({ incoming, outer }: Call): string | undefined {
 function targetInside(request: Request): string | undefined {
   const keys = Object.getOwnPropertySymbols(request);
   const fields = keys.map((key): unknown => Reflect.get(request, key));
-  return fields.find((field): field is Line => "rawHeaders" in Object(field))?.url;
+  return fields.find((field): field is Line => "rawHeaders" in (Object(field) as object))?.url;
 }
 
 /** Frameworks load a route's module during its first request, which is too late to record that. */

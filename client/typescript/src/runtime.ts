@@ -7,7 +7,7 @@ export function environment(name: string): string | undefined {
   return "process" in globalThis ? globalThis.process.env[name] || undefined : undefined;
 }
 
-/** Other runtimes imitate `process`. Node 20 has no `navigator`. */
+/** Other runtimes imitate `process`. Not all of them have `navigator`. */
 export function isNode(): boolean {
   if ("navigator" in globalThis) return /^Node\.js\b/.test(globalThis.navigator.userAgent);
   return "process" in globalThis && !("EdgeRuntime" in globalThis);

@@ -3,7 +3,7 @@
 import calendar
 import random
 import zoneinfo
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 
 QUARTER = 900
 DAY = 86400
@@ -36,7 +36,7 @@ def pick_instant(rng: random.Random, zone: zoneinfo.ZoneInfo, kind: int) -> int:
     year = rng.randrange(2012, 2037)
     day = date(year, 1, 1) + timedelta(rng.randrange(365))
     if kind == 1:
-        noon = int(datetime(day.year, day.month, day.day, 12, tzinfo=timezone.utc).timestamp())
+        noon = int(datetime(day.year, day.month, day.day, 12, tzinfo=UTC).timestamp())
         offset = local(zone, noon).utcoffset()
         changes = (n for n in range(365) if local(zone, noon + n * DAY).utcoffset() != offset)
         day += timedelta(next(changes, 0) - rng.randrange(2))

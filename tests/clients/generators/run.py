@@ -24,8 +24,9 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 OAPI_CODEGEN = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9.0"
 GO_MODULES = ["github.com/oapi-codegen/runtime@v1.10.1", "go.yaml.in/yaml/v3@v3.0.6"]
+# openapi-typescript accepts only TypeScript 5.
 NPM_PACKAGES = ["openapi-typescript@7.13.0", "openapi-fetch@0.17.0", "typescript@5.9.3"]
-PYTHON_PACKAGES = ["openapi-python-client==0.29.1", "ruff==0.17.8", "mypy==2.5.0"]
+PYTHON_PACKAGES = ["openapi-python-client==0.29.1", "ruff==0.17.9", "mypy==2.5.0"]
 # The slowest command builds oapi-codegen.
 COMMAND_SECONDS_MAX = 600
 DOCUMENT = "../openapi.yaml"

@@ -1,6 +1,6 @@
 module example.com/scenarios
 
-go 1.22
+go 1.27
 
 require example.com/tollgate v0.0.0
 

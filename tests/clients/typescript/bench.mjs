@@ -1,7 +1,7 @@
 // Compares the CPU time of `authorize`, and of servers with each middleware, with that of the same
 // request by bare `fetch`. Needs TOLLGATE_URL, TOLLGATE_TOKEN and API_KEY.
 //
-// Each side has a process of its own, because the Fetch wrapper slows all promises in Node 20.
+// Each side has a process of its own, because the Fetch wrapper can slow all promises.
 
 import { fork } from "node:child_process";
 import { once } from "node:events";

@@ -9,7 +9,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent.futures import Future
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, Unpack
 
 import httpx
 
@@ -20,11 +20,6 @@ from ._io import blocking, blocking_scope
 from ._results import CLIENT_LEFT, UNAVAILABLE, CheckResult, Decision, End, Reservation
 from ._session import FLUSH_SECONDS, Session, is_final
 from ._wire import Limit, RequestParts
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-C = TypeVar("C", bound=CheckResult)
 
 # Tollgate forgets an idempotency key after this time, so a later retry would count again.
 IDEMPOTENCY_SECONDS = 10.0
@@ -154,7 +149,7 @@ class BaseClient:
         body = _wire.settlement(decision, hold, end)
         return Call("/v1/authorize/settle", body, secrets=[hold.ticket])
 
-    async def _decide(self, call: Call, kind: type[C], fail_open: bool) -> C:
+    async def _decide[C: CheckResult](self, call: Call, kind: type[C], fail_open: bool) -> C:
         try:
             result: C = await self._nodes.call(self._io, call, self._keyed_timeout)
             return result

@@ -16,13 +16,10 @@ import time
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, wait
 from contextvars import ContextVar
-from typing import Any, Concatenate, ParamSpec, TypeVar, cast
+from typing import Any, Concatenate, cast
 
 import anyio
 import httpx
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 IO_ERRORS = (httpx.HTTPError, OSError, anyio.BrokenResourceError, anyio.ClosedResourceError)
 # Above the 200 parallel callers of a busy process.
@@ -32,7 +29,7 @@ Reply = tuple[httpx.Response, bytearray]
 deadline: ContextVar[float] = ContextVar("tollgate_deadline")
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
+def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
     except StopIteration as stop:
@@ -40,14 +37,14 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a blocking operation suspended")
 
 
-def blocking(
+def blocking[**P, T](
     method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Any, P], T]:
     """Returns an async method's form for a class that has `BlockingIo`."""
     return functools.wraps(method)(lambda *args, **kwargs: run(method(*args, **kwargs)))
 
 
-def blocking_scope(
+def blocking_scope[**P, T](
     method: Callable[Concatenate[Any, P], contextlib.AbstractAsyncContextManager[T]],
 ) -> Callable[Concatenate[Any, P], contextlib.AbstractContextManager[T]]:
     """As `blocking`, for a context manager."""
@@ -168,7 +165,7 @@ def bound_stream(event: str, info: dict[str, Any]) -> None:
             setattr(stream, name, functools.partial(bounded, getattr(stream, name)))
 
 
-def bounded(operation: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+def bounded[T](operation: Callable[..., T], *args: Any, **kwargs: Any) -> T:
     kwargs["timeout"] = deadline.get() - time.monotonic()
     if kwargs["timeout"] <= 0:
         raise TimeoutError

@@ -6,14 +6,10 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
+from typing import Any, Literal, TypedDict, Unpack
 
 from ._errors import TollgateError
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-T = TypeVar("T")
 End = Literal["complete", "failed", "cancelled", "not_started"]
 
 
@@ -161,7 +157,7 @@ class Decision(Result):
     _counted: str = field(default="", repr=False)
     _work: Work = field(default_factory=Work, repr=False)
 
-    def keep(self, work: T) -> T:
+    def keep[T](self, work: T) -> T:
         """Holds the slots and accepts usage until a task or future is done. Returns `work`.
 
         The middleware also takes a response's generator, and closes it if the client leaves.

@@ -11,7 +11,7 @@ import math
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol, TypedDict, TypeVar
+from typing import Any, Protocol, TypedDict
 
 import httpx
 
@@ -26,8 +26,6 @@ from ._results import (
     Reservation,
     Response,
 )
-
-T = TypeVar("T")
 
 MALFORMED = (ValueError, TypeError, LookupError, AttributeError, RecursionError)
 
@@ -136,7 +134,7 @@ def count(value: Any) -> int | None:
     """Rounds a cost up. Returns None for one that would make Tollgate reject the whole report."""
     try:
         return min(math.ceil(value), HITS_MAX) if value >= 0 else None
-    except (TypeError, ValueError, ArithmeticError):
+    except TypeError, ValueError, ArithmeticError:
         return None
 
 
@@ -225,7 +223,7 @@ def widen(data: dict[str, Any]) -> dict[str, Any]:
     return data | {name[:-3]: n for name, n in data.items() if n and name.endswith("_64")}
 
 
-def expect(kind: type[T], value: object) -> T:
+def expect[T](kind: type[T], value: object) -> T:
     if not isinstance(value, kind):
         raise TypeError
     return value

@@ -11,7 +11,7 @@ import secrets
 import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
+from typing import Any, Literal, TypedDict, Unpack, cast
 from urllib.parse import quote, unquote, urlencode
 
 import httpx
@@ -20,9 +20,6 @@ from ._endpoints import Call, Endpoints
 from ._errors import log
 from ._io import blocking
 from ._wire import keyed, parse_object, widen
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 # A page of usage has up to 20,000 rows.
 _RESPONSE_BYTES_MAX = 32 << 20

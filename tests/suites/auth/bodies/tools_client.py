@@ -15,7 +15,7 @@ class Token(httpx2.Auth):
 
     def auth_flow(
         self, request: httpx2.Request
-    ) -> Generator[httpx2.Request, httpx2.Response, None]:
+    ) -> Generator[httpx2.Request, httpx2.Response]:
         request.headers["authorization"] = f"Bearer {sys.argv[2]}"
         yield request
 
