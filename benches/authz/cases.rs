@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tollgate_core::time::{Clock as _, NANOS_PER_SECOND};
 use tollgate_proto::authorization::attribute_context::{Peer, Request};
 use tollgate_proto::authorization::{Address, AttributeContext, CheckRequest, HttpAttributes};
+use tollgate_proto::message;
 use tollgate_runtime::clock::SystemClock;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 
@@ -192,36 +193,34 @@ fn request(path: &str, credential: Option<(&'static str, String)>) -> CheckReque
     ];
     let headers =
         headers.map(|(name, value)| (name, value.to_owned())).into_iter().chain(credential);
-    let http = HttpAttributes {
+    let http = message!(HttpAttributes {
         id: "13359530607844510314".to_owned(),
         method: "GET".to_owned(),
         headers: headers.map(|(name, value)| (name.to_owned(), value)).collect(),
         path: path.to_owned(),
         host: host.to_owned(),
         scheme: "https".to_owned(),
-        protocol: "HTTP/1.1".to_owned(),
-        ..HttpAttributes::default()
-    };
-    let time = Some(Timestamp { seconds: 1_800_000_000, nanos: 123_456_000 });
-    CheckRequest {
-        attributes: Some(AttributeContext {
+        protocol: "HTTP/1.1".to_owned()
+    });
+    let time = Some(message!(Timestamp { seconds: 1_800_000_000, nanos: 123_456_000 }));
+    message!(CheckRequest {
+        attributes: Some(message!(AttributeContext {
             source: Some(peer("203.0.113.7", 51_234)),
             destination: Some(peer("10.0.0.5", 8443)),
-            request: Some(Request { time, http: Some(http) }),
+            request: Some(message!(Request { time, http: Some(http) })),
             context_extensions: HashMap::from([("env".to_owned(), "prod".to_owned())]),
             metadata_context: Some(Metadata::default()),
             route_metadata_context: Some(Metadata::default()),
             tls_session: None,
-        }),
-    }
+        })),
+    })
 }
 
 fn peer(address: &str, port: u32) -> Peer {
-    let socket = SocketAddress {
+    let socket = message!(SocketAddress {
         address: address.to_owned(),
-        port_specifier: Some(PortSpecifier::PortValue(port)),
-        ..SocketAddress::default()
-    };
-    let address = config::Address { address: Some(Address::SocketAddress(socket)) };
-    Peer { address: Some(address), ..Peer::default() }
+        port_specifier: Some(PortSpecifier::PortValue(port))
+    });
+    let address = message!(config::Address { address: Some(Address::SocketAddress(socket)) });
+    message!(Peer { address: Some(address) })
 }

@@ -14,6 +14,7 @@ use clap::builder::PossibleValuesParser;
 use prost::Message as _;
 use tokio::runtime::Handle;
 use tollgate_proto::authorization::{CheckResponse, HttpResponse, OkHttpResponse, Status};
+use tollgate_proto::message;
 use tollgate_tests::issuer::Issuer;
 
 use self::cases::{CASES, Case, LIMITED_CASES, sections};
@@ -105,11 +106,11 @@ async fn sides(case: &Case, issuer: &Issuer, settings: &Settings) -> anyhow::Res
         floor::start(settings.workers, Some(file.path()))
     };
     // The shortest response that Envoy treats as an allow.
-    let allow = CheckResponse {
+    let allow = message!(CheckResponse {
         status: Some(Status::default()),
         http_response: Some(HttpResponse::OkResponse(OkHttpResponse::default())),
         dynamic_metadata: None,
-    };
+    });
     Ok([
         Side { name: "floor", server: floor(&allow)?, workload: workload.allowed() },
         Side { name: "writer", server: floor(&response)?, workload: workload.clone() },

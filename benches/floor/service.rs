@@ -10,6 +10,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::{
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitService;
 use envoy_types::pb::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
 use envoy_types::pb::google::protobuf::Duration;
+use tollgate_proto::message;
 use tonic::{Request, Response, Status};
 
 /// The limit reported in every status, as in the bench's cases.
@@ -32,24 +33,18 @@ impl RateLimitService for NoDecision {
         request: Request<RateLimitRequest>,
     ) -> Result<Response<RateLimitResponse>, Status> {
         let statuses = request.get_ref().descriptors.iter().map(|_| status()).collect();
-        Ok(Response::new(RateLimitResponse {
-            overall_code: Code::Ok.into(),
-            statuses,
-            ..RateLimitResponse::default()
-        }))
+        Ok(Response::new(message!(RateLimitResponse { overall_code: Code::Ok.into(), statuses })))
     }
 }
 
 fn status() -> DescriptorStatus {
-    DescriptorStatus {
+    message!(DescriptorStatus {
         code: Code::Ok.into(),
-        current_limit: Some(RateLimit {
+        current_limit: Some(message!(RateLimit {
             requests_per_unit: REQUESTS_PER_UNIT,
-            unit: Unit::Hour.into(),
-            ..RateLimit::default()
-        }),
+            unit: Unit::Hour.into()
+        })),
         limit_remaining: REMAINING,
-        duration_until_reset: Some(Duration { seconds: RESET_SECONDS, nanos: 0 }),
-        ..DescriptorStatus::default()
-    }
+        duration_until_reset: Some(message!(Duration { seconds: RESET_SECONDS, nanos: 0 }))
+    })
 }

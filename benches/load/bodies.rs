@@ -49,11 +49,12 @@ fn frame<M: Message>(message: &M) -> Bytes {
 #[cfg(test)]
 mod tests {
     use envoy_types::pb::envoy::service::ratelimit::v3::RateLimitRequest;
+    use tollgate_proto::message;
 
     use super::*;
 
     fn request(domain: &str) -> RateLimitRequest {
-        RateLimitRequest { domain: domain.to_owned(), ..RateLimitRequest::default() }
+        message!(RateLimitRequest { domain: domain.to_owned() })
     }
 
     #[test]

@@ -15,6 +15,7 @@ use tokio::time::error::Elapsed;
 use tollgate_proto::authorization::{
     CheckRequest, CheckResponse, DeniedHttpResponse, HttpResponse, Status,
 };
+use tollgate_proto::message;
 
 use crate::floor;
 use crate::load::bodies::Bodies;
@@ -46,10 +47,12 @@ fn child_process_serves_the_floor() {
 }
 
 fn work(calls: u64, time_max: Duration) -> RunSpec {
-    let request = |descriptors| RateLimitRequest {
-        domain: "test".to_owned(),
-        descriptors: vec![RateLimitDescriptor::default(); descriptors],
-        hits_addend: 0,
+    let request = |descriptors| {
+        message!(RateLimitRequest {
+            domain: "test".to_owned(),
+            descriptors: vec![RateLimitDescriptor::default(); descriptors],
+            hits_addend: 0,
+        })
     };
     let bodies = Arc::new(Bodies::encode([request(2), request(3)]));
     RunSpec { bodies, order: Order::Random, length: RunLength::Calls(calls), seed: 1, time_max }
@@ -132,8 +135,10 @@ async fn silent_server_hits_the_deadline() {
 #[tokio::test]
 async fn floor_returns_fixed_authz_response() {
     let denied = HttpResponse::DeniedResponse(DeniedHttpResponse::default());
-    let status = Some(Status { code: 7, message: "forbidden".to_owned(), details: Vec::new() });
-    let expected = CheckResponse { status, http_response: Some(denied), dynamic_metadata: None };
+    let status =
+        Some(message!(Status { code: 7, message: "forbidden".to_owned(), details: Vec::new() }));
+    let expected =
+        message!(CheckResponse { status, http_response: Some(denied), dynamic_metadata: None });
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), expected.encode_to_vec()).unwrap();
     let server = floor(&format!("--answer={}", file.path().display())).unwrap();

@@ -48,7 +48,7 @@ impl Outcome {
         let unexpected = match expected {
             Code::Ok => self.over + self.other,
             Code::OverLimit => self.ok + self.other,
-            Code::Unknown => self.ok + self.over,
+            _ => self.ok + self.over,
         };
         ensure!(unexpected == 0, "{unexpected} answers were not {expected:?}");
         Ok(())
@@ -81,7 +81,7 @@ impl Tally {
         match code {
             Code::Ok => self.ok += 1,
             Code::OverLimit => self.over += 1,
-            Code::Unknown => self.other += 1,
+            _ => self.other += 1,
         }
         self.latencies.push(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX));
     }

@@ -12,7 +12,7 @@ use crate::{Algorithm, Error};
 #[must_use = "the limit is not enforced unless you check this decision"]
 pub struct Decision {
     pub(crate) allowed: bool,
-    pub(crate) statuses: SmallVec<[Status; 1]>,
+    pub(crate) statuses: SmallVec<Status, 1>,
     pub(crate) retry_after: Option<Duration>,
     pub(crate) shadowed: bool,
     pub(crate) exceeds_limit: bool,

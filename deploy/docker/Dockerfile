@@ -15,7 +15,7 @@
 
 # The toolchain matches rust-version in Cargo.toml. For a release, also pin this image by its
 # digest, with the command in CONTRIBUTING.md.
-ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+ARG BUILDER=docker.io/library/rust:1.100.1-bookworm
 FROM ${BUILDER} AS build
 WORKDIR /src
 # `dist` optimizes by a profile with these tools, and warns without them.

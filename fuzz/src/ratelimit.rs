@@ -5,6 +5,7 @@ use std::str;
 use tollgate_config::ratelimit::{Options, parse};
 use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::limit::{Node, Rules};
+use tollgate_proto::message;
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 
@@ -63,7 +64,7 @@ fn collect_descriptors(
         }
         entries.push(entry(node));
         if !node.limits.is_empty() {
-            out.push(RateLimitDescriptor { entries: entries.clone(), ..Default::default() });
+            out.push(message!(RateLimitDescriptor { entries: entries.clone() }));
         }
         collect_descriptors(&node.rules, entries, out);
         entries.pop();
@@ -72,9 +73,9 @@ fn collect_descriptors(
 
 fn entry(node: &Node) -> Entry {
     let value = if node.value.is_empty() { "any".to_owned() } else { node.value.replace('*', "x") };
-    Entry { key: node.key.to_string(), value }
+    message!(Entry { key: node.key.to_string(), value })
 }
 
 fn request(domain: &str, descriptors: Vec<RateLimitDescriptor>) -> RateLimitRequest {
-    RateLimitRequest { domain: domain.to_owned(), descriptors, hits_addend: 0 }
+    message!(RateLimitRequest { domain: domain.to_owned(), descriptors, hits_addend: 0 })
 }

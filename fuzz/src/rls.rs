@@ -1,6 +1,7 @@
 //! Fuzzes gRPC rate-limit requests: decodes like the decide listener and decides like its adapter.
 
 use prost::Message as _;
+use tollgate_proto::message;
 use tollgate_proto::rls::RateLimitRequest;
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitResponse};
@@ -35,10 +36,11 @@ pub fn rls(data: &[u8]) {
 
 /// Spends one hit of the honest client and returns what is left.
 fn honest_remaining(fixture: &Fixture) -> u32 {
-    let entry = Entry { key: "client".to_owned(), value: "honest".to_owned() };
-    let descriptor = RateLimitDescriptor { entries: vec![entry], ..Default::default() };
+    let entry = message!(Entry { key: "client".to_owned(), value: "honest".to_owned() });
+    let descriptor = message!(RateLimitDescriptor { entries: vec![entry] });
     let domain = HONEST.to_owned();
-    let request = RateLimitRequest { domain, descriptors: vec![descriptor], hits_addend: 0 };
+    let request =
+        message!(RateLimitRequest { domain, descriptors: vec![descriptor], hits_addend: 0 });
     let result = fixture.call(&request);
     assert!(result.is_ok(), "{result:?}");
     result

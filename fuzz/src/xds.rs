@@ -8,6 +8,7 @@ use tollgate_config::ResponseOptions;
 use tollgate_config::ratelimit::{Options, parse};
 use tollgate_core::key::KeySecret;
 use tollgate_core::limit::Rules;
+use tollgate_proto::message;
 use tollgate_proto::xds::{
     Any, DecodeBudget, DiscoveryResponse, Kind, RATE_LIMIT_CONFIG, RateLimitConfig,
     RateLimitDescriptor, RateLimitPolicy, RateLimitUnit, Shape, Struct, Value,
@@ -173,7 +174,7 @@ fn valid_response(names: &BTreeSet<&str>) -> Vec<u8> {
         let domain = (*name).to_owned();
         let config =
             RateLimitConfig { name: domain.clone(), domain, descriptors: vec![node.clone()] };
-        Any { type_url: RATE_LIMIT_CONFIG.to_owned(), value: config.encode_to_vec() }
+        message!(Any { type_url: RATE_LIMIT_CONFIG.to_owned(), value: config.encode_to_vec() })
     };
     let resources = names.iter().map(any).collect();
     let type_url = RATE_LIMIT_CONFIG.to_owned();

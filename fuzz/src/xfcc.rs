@@ -21,7 +21,7 @@ pub fn xfcc(data: &[u8]) {
         let written = element.to_string();
         let read = XfccElement::parse_last(&written);
         let is_empty = written.is_empty();
-        assert_eq!(read, Ok(Some(element).filter(|_| !is_empty)), "{written}");
+        assert_eq!(read, Ok((!is_empty).then_some(element)), "{written}");
     }
     let sent = format!("{value},{OURS}");
     if let Ok(found) = XfccElement::parse_last(&sent) {

@@ -57,7 +57,6 @@ fn map(fields: &Struct) -> String {
 
 fn value(item: &Value) -> String {
     match &item.kind {
-        None | Some(Kind::NullValue(_)) => "null".to_owned(),
         Some(Kind::NumberValue(number)) if number.is_nan() => ".nan".to_owned(),
         Some(Kind::NumberValue(number)) if number.is_infinite() => {
             if *number > 0.0 {
@@ -71,6 +70,7 @@ fn value(item: &Value) -> String {
         Some(Kind::BoolValue(truth)) => truth.to_string(),
         Some(Kind::StructValue(fields)) => map(fields),
         Some(Kind::ListValue(items)) => list(&items.values, value),
+        _ => "null".to_owned(),
     }
 }
 

@@ -2,7 +2,7 @@
 //! types and back.
 //!
 //! The decision API's types are generated from `proto/tollgate/v1`; Envoy's come from
-//! `envoy-types` and `rls` (feature `envoy`). They stop here and in the thin adapters of server and
+//! `envoy-types` (feature `envoy`). They stop here and in the thin adapters of server and
 //! client, so that the core never learns the wire.
 
 #[cfg(feature = "cluster")]
@@ -21,6 +21,8 @@ pub mod large;
 pub mod limit_headers;
 #[cfg(feature = "cluster")]
 pub mod log;
+#[cfg(feature = "envoy")]
+mod message;
 #[cfg(feature = "cluster")]
 pub mod peer;
 mod protobuf;

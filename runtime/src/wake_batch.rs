@@ -55,6 +55,7 @@ pub fn notify_after_turn(notify: &Arc<Notify>) {
 /// Notifies when it is dropped, so that a core that ends does not lose it.
 struct Notification(Arc<Notify>);
 
+#[expect(clippy::manual_noop_waker, reason = "dropping it is what notifies")]
 impl Wake for Notification {
     fn wake(self: Arc<Self>) {}
 }

@@ -25,6 +25,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_rustls::TlsAcceptor;
+use tollgate_proto::message;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::server::Connected;
@@ -240,13 +241,12 @@ impl Service {
             if parked.as_ref().is_some_and(is_stale) && !offered.version.is_empty() {
                 parked = None;
                 nonce += 1;
-                let response = DiscoveryResponse {
+                let response = message!(DiscoveryResponse {
                     version_info: offered.version,
                     resources: offered.resources,
                     type_url: RATE_LIMIT_CONFIG.to_owned(),
-                    nonce: format!("{stream}-{nonce}"),
-                    ..DiscoveryResponse::default()
-                };
+                    nonce: format!("{stream}-{nonce}")
+                });
                 if responses.send(Ok(response)).await.is_err() {
                     return;
                 }

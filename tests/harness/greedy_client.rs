@@ -132,7 +132,7 @@ struct Worker {
 
 impl Worker {
     async fn call(self, completed: Arc<[AtomicU64; Kind::ALL.len()]>) {
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             if self.call_once(number).await {
                 completed[self.kind as usize].fetch_add(1, Ordering::Relaxed);
             }

@@ -6,8 +6,8 @@ use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescript
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::{
     Entry, RateLimitOverride,
 };
-
 use envoy_types::pb::google::protobuf::UInt64Value;
+use tollgate_proto::message;
 
 pub use envoy_types::pb::envoy::service::ratelimit::v3::{
     RateLimitRequest, RateLimitResponse, rate_limit_response::Code,
@@ -21,8 +21,10 @@ pub const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitServic
 /// A descriptor of the given entries.
 #[must_use]
 pub fn descriptor(entries: &[(&str, &str)]) -> RateLimitDescriptor {
-    let entry = |(key, value): &(&str, &str)| Entry { key: (*key).into(), value: (*value).into() };
-    RateLimitDescriptor { entries: entries.iter().map(entry).collect(), ..Default::default() }
+    let entry = |(key, value): &(&str, &str)| {
+        message!(Entry { key: (*key).into(), value: (*value).into() })
+    };
+    message!(RateLimitDescriptor { entries: entries.iter().map(entry).collect() })
 }
 
 /// A request of one hit with one descriptor.
@@ -34,7 +36,7 @@ pub fn request(domain: &str, entries: &[(&str, &str)]) -> RateLimitRequest {
 /// A request of one hit with the given descriptors.
 #[must_use]
 pub fn requests(domain: &str, descriptors: Vec<RateLimitDescriptor>) -> RateLimitRequest {
-    RateLimitRequest { domain: domain.into(), descriptors, hits_addend: 0 }
+    message!(RateLimitRequest { domain: domain.into(), descriptors, hits_addend: 0 })
 }
 
 /// Gives the request's first descriptor a limit of its own; `unit` is the bare enum number, so that
@@ -42,7 +44,7 @@ pub fn requests(domain: &str, descriptors: Vec<RateLimitDescriptor>) -> RateLimi
 #[must_use]
 pub fn overridden(mut request: RateLimitRequest, per_unit: u32, unit: i32) -> RateLimitRequest {
     if let Some(first) = request.descriptors.first_mut() {
-        first.limit = Some(RateLimitOverride { requests_per_unit: per_unit, unit });
+        first.limit = Some(message!(RateLimitOverride { requests_per_unit: per_unit, unit }));
     }
     request
 }
@@ -50,7 +52,7 @@ pub fn overridden(mut request: RateLimitRequest, per_unit: u32, unit: i32) -> Ra
 /// A descriptor's own number of hits.
 #[must_use]
 pub fn hits(value: u64) -> UInt64Value {
-    UInt64Value { value }
+    message!(UInt64Value { value })
 }
 
 /// Whether the answer admits the request. An answer that neither admits nor denies is an error, not
@@ -62,6 +64,6 @@ pub fn admitted(response: &RateLimitResponse) -> anyhow::Result<bool> {
     match response.overall_code() {
         Code::Ok => Ok(true),
         Code::OverLimit => Ok(false),
-        Code::Unknown => anyhow::bail!("neither OK nor OVER_LIMIT: {response:?}"),
+        _ => anyhow::bail!("neither OK nor OVER_LIMIT: {response:?}"),
     }
 }

@@ -11,6 +11,7 @@ use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::rate_li
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinSet;
+use tollgate_proto::message;
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::envoy_bootstrap::Bootstrap;
 use tollgate_tests::envoy_route::{Route, generic_key, request_header};
@@ -144,16 +145,13 @@ impl RateLimitService for Counts {
         let hits = hits.entry(key).or_default();
         *hits += 1;
         let code = if *hits > LIMIT { Code::OverLimit } else { Code::Ok } as i32;
-        let limit =
-            RateLimit { requests_per_unit: LIMIT, unit: Unit::Hour as i32, ..Default::default() };
-        let status = DescriptorStatus {
+        let limit = message!(RateLimit { requests_per_unit: LIMIT, unit: Unit::Hour as i32 });
+        let status = message!(DescriptorStatus {
             code,
             current_limit: Some(limit),
-            limit_remaining: LIMIT.saturating_sub(*hits),
-            ..Default::default()
-        };
-        let response =
-            RateLimitResponse { overall_code: code, statuses: vec![status], ..Default::default() };
+            limit_remaining: LIMIT.saturating_sub(*hits)
+        });
+        let response = message!(RateLimitResponse { overall_code: code, statuses: vec![status] });
         Ok(tonic::Response::new(response))
     }
 }

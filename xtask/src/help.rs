@@ -51,7 +51,7 @@ Packaging
                      time, and checks that the binary enforces a limit. --root keeps the result.
                      Takes a full release build, so it is not part of ci.
   macos              builds and links an unoptimized binary for aarch64-apple-darwin on Linux, with
-                     Rust and zig from conda-forge in target/. Needs micromamba; not part of ci.
+                     zig from conda-forge. Needs rustup and micromamba; not part of ci.
   notices            prints the licences of all third-party crates in the binary. Every package
                      includes them.
 

@@ -50,7 +50,7 @@ impl<'a> Authorized<'a> {
 
     /// The headers to set and remove for the upstream.
     pub fn mutations<'b>(&'b self, request: &AuthRequest<'b>) -> HeaderMutations<'b> {
-        let (mut headers, mut named) = (SmallVec::<[_; 2]>::new(), Vec::new());
+        let (mut headers, mut named) = (SmallVec::<_, 2>::new(), Vec::new());
         for carrier in &self.stripped {
             match carrier {
                 Carrier::Header(name) => headers.push(*name),

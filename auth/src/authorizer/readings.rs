@@ -2,7 +2,7 @@
 //!
 //! A reading is a route, a method and a target. Nearly all requests have none that matters.
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use tollgate_core::mcp;
 use tollgate_core::method_override::{self, Form};
 use tollgate_core::request_body::FORM_METHODS_KEY;
@@ -91,11 +91,11 @@ impl RuleTable {
                 Some(matcher) => {
                     self.lookalikes.find(&read, matcher).ok_or_else(|| cause.refusal())?
                 }
-                None => smallvec![Lookalike {
+                None => SmallVec::from([Lookalike {
                     route: own.index,
                     path: None,
-                    resemblance: Resemblance::Exact
-                }],
+                    resemblance: Resemblance::Exact,
+                }]),
             };
             for Lookalike { route, path, resemblance } in found {
                 let route = &*self.by_index[route];

@@ -158,7 +158,7 @@ mod tests {
                 key[name] = empty.clone();
                 let parsed = Jwk::new(&key).unwrap().key(KeyOrigin::Fetched);
                 let parsed = parsed.unwrap_or_else(|error| panic!("{name} {empty}: {error}"));
-                assert_eq!(parsed.kid(), Some("a").filter(|_| name != "kid"), "{empty}");
+                assert_eq!(parsed.kid(), (name != "kid").then_some("a"), "{empty}");
             }
         }
         for name in ["kty", "x", "y"] {

@@ -50,7 +50,7 @@ pub struct HeaderMutations<'a> {
     /// Headers to remove from every request of this route; none of them is set.
     pub always_remove: Arc<NameSet>,
     /// Injected headers that have no value this time, and are removed instead.
-    pub unset: SmallVec<[&'a str; 5]>,
+    pub unset: SmallVec<&'a str, 5>,
     /// Further headers to remove, possibly duplicated; none of them is set.
     pub remove: Vec<&'a str>,
     /// The new `cookie` value, if a credential cookie was stripped and others remain. These are the

@@ -45,10 +45,7 @@ impl HealthChecker {
         let nanos = move |at: Instant| saturating_nanos(at.saturating_duration_since(since));
         // A check tries two connections. One that takes longer is stuck in an idle runtime.
         let stuck_at = || nanos(now + connector.node.check_timeout() * 4);
-        if self
-            .due
-            .fetch_update(Relaxed, Relaxed, |due| (due <= nanos(now)).then(stuck_at))
-            .is_err()
+        if self.due.try_update(Relaxed, Relaxed, |due| (due <= nanos(now)).then(stuck_at)).is_err()
         {
             return;
         }

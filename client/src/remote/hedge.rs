@@ -36,7 +36,7 @@ struct Hedge<'a, A> {
     subject: Option<&'a Subject>,
     since: Instant,
     timeout: Duration,
-    running: SmallVec<[Running<'a, A>; 1]>,
+    running: SmallVec<Running<'a, A>, 1>,
     round: Round,
     rounds: u32,
     unreached_rounds: u32,

@@ -25,14 +25,12 @@ impl SharedRetryBudget {
     /// For a call that is sent the first time.
     pub(super) fn deposit(&self) {
         let paid = |balance: u64| Some(self.policy.deposit(balance));
-        let _always_some = self.balance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, paid);
+        let _always_some = self.balance.try_update(Ordering::Relaxed, Ordering::Relaxed, paid);
     }
 
     /// Withdraws one retry, if available.
     pub(super) fn withdraw(&self) -> bool {
-        self.balance
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, RetryBudget::withdraw)
-            .is_ok()
+        self.balance.try_update(Ordering::Relaxed, Ordering::Relaxed, RetryBudget::withdraw).is_ok()
     }
 }
 

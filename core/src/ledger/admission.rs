@@ -103,7 +103,7 @@ pub(super) fn spend(
 ) -> Result<Vec<(Part, Outcome)>, SettleError> {
     let (hold, now) = (admission.hold_key(), state.now());
     let parts = &mut admission.parts;
-    let mut shards = state.lock(parts.iter().map(|part| part.key).collect::<SmallVec<[_; 4]>>());
+    let mut shards = state.lock(parts.iter().map(|part| part.key).collect::<SmallVec<_, 4>>());
     let slots = parts.extract_if(.., |part| part.quota.is_concurrent());
     store::release_holds(&mut shards, slots.map(|part| part.key), hold);
     if parts.is_empty() {

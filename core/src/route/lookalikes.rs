@@ -97,15 +97,11 @@ impl Lookalikes {
 
     /// The route of each way to read a request that matches `own`, including that route. `None` if
     /// one of them has no route.
-    pub fn find(
-        &self,
-        request: &RouteRequest<'_>,
-        own: &Match,
-    ) -> Option<SmallVec<[Lookalike; 2]>> {
+    pub fn find(&self, request: &RouteRequest<'_>, own: &Match) -> Option<SmallVec<Lookalike, 2>> {
         // A route for `/app.js` says that this is not `/app`.
         let path_suffixes = self.spellings.path_suffixes && !own.path.is_literal();
         let paths = Spellings { path_suffixes, ..self.spellings }.stems(request.path);
-        let stems: SmallVec<[_; 2]> = paths.iter().map(|path| self.stem(path)).collect();
+        let stems: SmallVec<_, 2> = paths.iter().map(|path| self.stem(path)).collect();
         let mut found = SmallVec::new();
         for index in self.candidates(&stems) {
             let entry = &self.entries[index];
@@ -134,14 +130,14 @@ impl Lookalikes {
     }
 
     /// The entries that may match a path, by precedence.
-    pub(super) fn candidates_for(&self, path: &str) -> SmallVec<[usize; 16]> {
+    pub(super) fn candidates_for(&self, path: &str) -> SmallVec<usize, 16> {
         self.candidates(&[self.stem(path)])
     }
 
-    fn candidates(&self, stems: &[Stem<'_>]) -> SmallVec<[usize; 16]> {
-        let mut indices = SmallVec::from_slice(&self.others);
+    fn candidates(&self, stems: &[Stem<'_>]) -> SmallVec<usize, 16> {
+        let mut indices = SmallVec::from(&self.others[..]);
         for first in stems.iter().filter_map(|stem| segments(&stem.folded).next()) {
-            indices.extend_from_slice(self.by_first.get(first).map_or(&[], Vec::as_slice));
+            indices.extend(self.by_first.get(first).into_iter().flatten());
         }
         indices.sort();
         indices.dedup();

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::lenient_name::fold_case;
 use crate::path::{hex_pair, push_encoded};
@@ -23,14 +23,14 @@ pub struct Spellings {
 
 impl Spellings {
     /// The path, and then the shorter ones that an upstream may route in its place.
-    pub fn stems(self, path: &str) -> SmallVec<[Cow<'_, str>; 2]> {
-        let mut all: SmallVec<[Cow<'_, str>; 2]> = smallvec![path.into()];
+    pub fn stems(self, path: &str) -> SmallVec<Cow<'_, str>, 2> {
+        let mut all: SmallVec<Cow<'_, str>, 2> = SmallVec::from([path.into()]);
         if path.bytes().any(|byte| matches!(byte, b';' | b'%')) {
             // Servlets drop a segment's parameters, and Spring and IIS can trim its spaces.
             let bare = path.split('/').filter_map(|segment| segment.split(';').next());
             let bare = bare.map(|it| it.trim_start_matches("%20").trim_end_matches("%20"));
             let bare = format!("/{}", Vec::from_iter(bare.filter(|it| !it.is_empty())).join("/"));
-            all.extend((bare != path).then_some(bare.into()));
+            all.extend((bare != path).then_some(Cow::Owned(bare)));
         }
         if let Some(bare) = path.strip_suffix('/').filter(|bare| !bare.is_empty()) {
             all.insert(1, bare.into());
@@ -43,7 +43,9 @@ impl Spellings {
             let mut dots = bare.match_indices('.').map(|(at, _)| at).filter(|at| *at > name);
             let last = dots.next_back();
             all.extend(
-                last.into_iter().chain(dots.take(DOTS_MAX)).map(|at| bare[..at].to_owned().into()),
+                last.into_iter()
+                    .chain(dots.take(DOTS_MAX))
+                    .map(|at| Cow::Owned(bare[..at].to_owned())),
             );
         }
         all

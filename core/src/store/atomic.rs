@@ -13,7 +13,7 @@ use crate::operands::{ChargeOp, HoldOp, all_allow};
 use crate::time::Now;
 
 /// Something for each charge of a request; most have so few that this allocates nothing.
-type PerCharge<T> = SmallVec<[T; 4]>;
+type PerCharge<T> = SmallVec<T, 4>;
 
 /// Exclusive access to the shards of a request's keys.
 pub trait Shards {

@@ -58,8 +58,8 @@ impl IdGenerator {
 #[inline]
 pub(super) fn hex(number: u128) -> [u8; 32] {
     let mut digits = [0; 32];
-    for (eight, shift) in digits.chunks_exact_mut(8).zip([96, 64, 32, 0]) {
-        eight.copy_from_slice(&hex_word((number >> shift) as u32));
+    for (eight, shift) in digits.as_chunks_mut().0.iter_mut().zip([96, 64, 32, 0]) {
+        *eight = hex_word((number >> shift) as u32);
     }
     digits
 }

@@ -11,7 +11,7 @@ impl ConcurrencySlot {
     /// Takes a slot, if below the limit.
     pub(super) fn try_acquire(in_flight: &Arc<AtomicU32>, max: u32) -> Option<Self> {
         let more = |in_flight: u32| (in_flight < max).then(|| in_flight + 1);
-        in_flight.fetch_update(Relaxed, Relaxed, more).ok().map(|_| Self(Arc::clone(in_flight)))
+        in_flight.try_update(Relaxed, Relaxed, more).ok().map(|_| Self(Arc::clone(in_flight)))
     }
 }
 

@@ -113,7 +113,7 @@ impl Endpoint {
     /// streams at once, which is one failure and not many.
     pub(super) fn repeats_break(&self, started: Monotonic, now: Monotonic) -> bool {
         let advance = |broke_at| (broke_at <= started.as_nanos()).then_some(now.as_nanos());
-        self.broke_at.fetch_update(Relaxed, Relaxed, advance).is_err()
+        self.broke_at.try_update(Relaxed, Relaxed, advance).is_err()
     }
 
     /// Adds a request to the stats of outlier detection.

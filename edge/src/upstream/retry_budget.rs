@@ -40,7 +40,7 @@ impl SharedRetryBudget {
             let balance = filled(balance);
             Some(RetryBudget::withdraw(balance).unwrap_or(balance))
         };
-        let before = self.balance.fetch_update(Relaxed, Relaxed, spent).unwrap_or_default();
+        let before = self.balance.try_update(Relaxed, Relaxed, spent).unwrap_or_default();
         RetryBudget::withdraw(filled(before)).is_some()
     }
 }

@@ -8,6 +8,7 @@ use super::{
     BoolValue, CheckResponse, DeniedHttpResponse, HeaderAppendAction, HeaderValue,
     HeaderValueOption, HttpResponse, HttpStatus, OkHttpResponse, Status, Struct, Value, ValueKind,
 };
+use crate::message;
 use crate::protobuf::Encoder;
 
 /// A name and its value.
@@ -67,34 +68,35 @@ impl CheckResponseView<'_> {
             } => {
                 let added = response_headers.iter();
                 let added = added.map(|(name, value)| header_option(name, value, is_list(name)));
-                let ok = OkHttpResponse {
+                let ok = message!(OkHttpResponse {
                     headers: options(headers),
                     headers_to_remove: owned(headers_to_remove),
                     response_headers_to_add: added.collect(),
-                    query_parameters_to_remove: owned(query_parameters_to_remove),
-                    ..OkHttpResponse::default()
-                };
+                    query_parameters_to_remove: owned(query_parameters_to_remove)
+                });
                 (Status::default(), HttpResponse::OkResponse(ok))
             }
             HttpResponseView::Denied { code, message, status, headers, body } => {
-                let denied = DeniedHttpResponse {
-                    status: Some(HttpStatus { code: (*status).into() }),
+                let denied = message!(DeniedHttpResponse {
+                    status: Some(message!(HttpStatus { code: (*status).into() })),
                     headers: options(headers),
                     body: body.to_string(),
-                };
+                });
                 let (code, message) = ((*code).into(), (*message).to_owned());
-                let status = Status { code, message, details: Vec::new() };
+                let status = message!(Status { code, message, details: Vec::new() });
                 (status, HttpResponse::DeniedResponse(denied))
             }
         };
-        let text = |value: &str| Value { kind: Some(ValueKind::StringValue(value.to_owned())) };
+        let text =
+            |value: &str| message!(Value { kind: Some(ValueKind::StringValue(value.to_owned())) });
         let fields = self.metadata.iter().map(|(name, value)| ((*name).to_owned(), text(value)));
-        let metadata = (!self.metadata.is_empty()).then(|| Struct { fields: fields.collect() });
-        CheckResponse {
+        let metadata =
+            (!self.metadata.is_empty()).then(|| message!(Struct { fields: fields.collect() }));
+        message!(CheckResponse {
             status: Some(status),
             http_response: Some(http),
             dynamic_metadata: metadata,
-        }
+        })
     }
 
     /// Encodes the same message.
@@ -142,15 +144,15 @@ impl CheckResponseView<'_> {
 
 /// A header that is appended to the existing one or overwrites it; Envoy reads one of the two
 /// flags, depending on its version.
+#[expect(deprecated, reason = "Envoy up to 1.40 reads only `append`")]
 pub(crate) fn header_option(name: &str, value: &str, appends: bool) -> HeaderValueOption {
     let (key, value) = (name.to_owned(), value.to_owned());
-    #[expect(deprecated, reason = "Envoy up to 1.40 reads only this one")]
-    HeaderValueOption {
-        header: Some(HeaderValue { key, value, ..HeaderValue::default() }),
-        append: Some(BoolValue { value: appends }),
+    message!(HeaderValueOption {
+        header: Some(message!(HeaderValue { key, value })),
+        append: Some(message!(BoolValue { value: appends })),
         append_action: append_action(appends).into(),
         keep_empty_value: false,
-    }
+    })
 }
 
 const fn append_action(appends: bool) -> HeaderAppendAction {

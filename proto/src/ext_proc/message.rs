@@ -78,6 +78,7 @@ impl Message {
             Request::ResponseTrailers(it) => {
                 Self::Trailers(Direction::Response, it.trailers.into())
             }
+            _ => return None,
         })
     }
 }
@@ -148,22 +149,24 @@ fn body_bytes(encoded: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
     use crate::authorization::HeaderValue;
+    use crate::message;
 
     fn encode(request: Request) -> Vec<u8> {
-        ProcessingRequest { request: Some(request), ..ProcessingRequest::default() }.encode_to_vec()
+        message!(ProcessingRequest { request: Some(request) }).encode_to_vec()
     }
 
     #[test]
     fn only_a_body_may_be_large() {
-        let body = HttpBody { body: vec![1; 2 * HEAD_BYTES_MAX], ..HttpBody::default() };
+        let body = message!(HttpBody { body: vec![1; 2 * HEAD_BYTES_MAX] });
         for request in [Request::RequestBody(body.clone()), Request::ResponseBody(body)] {
             let decoded = Message::decode(&encode(request));
             assert!(
                 matches!(decoded, Some(Message::Body(_, it)) if it.data.len() > HEAD_BYTES_MAX)
             );
         }
-        let headers = Some(HeaderMap { headers: vec![HeaderValue::default(); HEAD_BYTES_MAX] });
-        let head = HttpHeaders { headers, ..HttpHeaders::default() };
+        let headers =
+            Some(message!(HeaderMap { headers: vec![HeaderValue::default(); HEAD_BYTES_MAX] }));
+        let head = message!(HttpHeaders { headers });
         assert!(Message::decode(&encode(Request::RequestHeaders(head))).is_none());
     }
 }

@@ -12,6 +12,7 @@ use super::wire::{
 };
 use super::{BodySendMode, HeaderSendMode, Modes, ProcessingMode};
 use crate::authorization::{HttpStatus, Struct, Value, ValueKind, header_option};
+use crate::message;
 
 /// The namespace of Tollgate's dynamic metadata.
 pub const METADATA_NAMESPACE: &str = "tollgate";
@@ -76,7 +77,7 @@ impl HeaderEdits {
 impl Reply {
     /// Lets the headers pass.
     pub fn headers(direction: Direction, edits: HeaderEdits) -> Self {
-        let response = HeadersResponse { response: common(edits, None) };
+        let response = message!(HeadersResponse { response: common(edits, None) });
         Self::new(match direction {
             Direction::Request => Response::RequestHeaders(response),
             Direction::Response => Response::ResponseHeaders(response),
@@ -89,11 +90,11 @@ impl Reply {
             BodyEdit::Keep => None,
             BodyEdit::Replace(bytes) => Some(Mutation::Body(bytes)),
             BodyEdit::Stream(body, end_of_stream) => {
-                let chunk = StreamedBodyResponse { body, end_of_stream, ..Default::default() };
+                let chunk = message!(StreamedBodyResponse { body, end_of_stream });
                 Some(Mutation::StreamedResponse(chunk))
             }
         };
-        let response = BodyResponse { response: common(edits, mutation) };
+        let response = message!(BodyResponse { response: common(edits, mutation) });
         Self::new(match direction {
             Direction::Request => Response::RequestBody(response),
             Direction::Response => Response::ResponseBody(response),
@@ -115,13 +116,13 @@ impl Reply {
         headers: HeaderEdits,
         body: &[u8],
     ) -> Self {
-        Self::new(Response::ImmediateResponse(ImmediateResponse {
-            status: Some(HttpStatus { code: status.into() }),
+        Self::new(Response::ImmediateResponse(message!(ImmediateResponse {
+            status: Some(message!(HttpStatus { code: status.into() })),
             headers: headers.into_mutation(),
             body: body.to_vec(),
-            grpc_status: grpc_code.map(|code| GrpcStatus { status: code.into() }),
+            grpc_status: grpc_code.map(|code| message!(GrpcStatus { status: code.into() })),
             details: METADATA_NAMESPACE.to_owned(),
-        }))
+        })))
     }
 
     /// Asks for these bodies, and for all headers and trailers. Envoy takes that with a reply to
@@ -132,7 +133,7 @@ impl Reply {
             BodySendMode::None => HeaderSendMode::Skip,
             _ => HeaderSendMode::Send,
         };
-        self.0.mode_override = Some(ProcessingMode {
+        self.0.mode_override = Some(message!(ProcessingMode {
             request_header_mode: HeaderSendMode::Default.into(),
             request_body_mode: modes.request.into(),
             request_trailer_mode: trailers.into(),
@@ -140,7 +141,7 @@ impl Reply {
             response_body_mode: modes.response.into(),
             // Otherwise Envoy closes the stream with the response's headers.
             response_trailer_mode: HeaderSendMode::Send.into(),
-        });
+        }));
         self
     }
 
@@ -150,11 +151,13 @@ impl Reply {
         if entries.is_empty() {
             return self;
         }
-        let text = |(name, text)| (name, Value { kind: Some(ValueKind::StringValue(text)) });
+        let text =
+            |(name, text)| (name, message!(Value { kind: Some(ValueKind::StringValue(text)) }));
         let fields = entries.into_iter().map(text).collect();
-        let own = Value { kind: Some(ValueKind::StructValue(Struct { fields })) };
+        let own =
+            message!(Value { kind: Some(ValueKind::StructValue(message!(Struct { fields }))) });
         let fields = HashMap::from([(METADATA_NAMESPACE.to_owned(), own)]);
-        self.0.dynamic_metadata = Some(Struct { fields });
+        self.0.dynamic_metadata = Some(message!(Struct { fields }));
         self
     }
 
@@ -165,7 +168,7 @@ impl Reply {
     }
 
     fn new(response: Response) -> Self {
-        Self(ProcessingResponse { response: Some(response), ..ProcessingResponse::default() })
+        Self(message!(ProcessingResponse { response: Some(response) }))
     }
 }
 
@@ -173,9 +176,8 @@ fn common(edits: HeaderEdits, mutation: Option<Mutation>) -> Option<CommonRespon
     if edits.is_empty() && mutation.is_none() {
         return None;
     }
-    Some(CommonResponse {
+    Some(message!(CommonResponse {
         header_mutation: edits.into_mutation(),
-        body_mutation: mutation.is_some().then_some(BodyMutation { mutation }),
-        ..CommonResponse::default()
-    })
+        body_mutation: mutation.is_some().then_some(message!(BodyMutation { mutation }))
+    }))
 }

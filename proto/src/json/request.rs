@@ -7,6 +7,7 @@ use serde::de::{self, Deserializer, Visitor};
 
 use super::number::Unsigned;
 use super::object::Object;
+use crate::message;
 use crate::rls;
 use crate::rls::rate_limit_descriptor::{Entry, RateLimitOverride};
 use crate::rls::rate_limit_response::rate_limit::Unit;
@@ -110,32 +111,38 @@ impl Visitor<'_> for UnitVisitor {
 impl Request {
     fn into_wire(self) -> rls::RateLimitRequest {
         let descriptors = self.descriptors.unwrap_or_default();
-        rls::RateLimitRequest {
+        message!(rls::RateLimitRequest {
             domain: self.domain.unwrap_or_default(),
             descriptors: descriptors.into_iter().map(|Object(one)| one.into_wire()).collect(),
             hits_addend: self.hits_addend.map_or(0, |hits| hits.0),
-        }
+        })
     }
 }
 
 impl Descriptor {
     fn into_wire(self) -> rls::RateLimitDescriptor {
         let entries = self.entries.unwrap_or_default();
-        let entry = |Object(pair): Object<Pair>| Entry {
-            key: pair.key.unwrap_or_default(),
-            value: pair.value.unwrap_or_default(),
+        let entry = |Object(pair): Object<Pair>| {
+            message!(Entry {
+                key: pair.key.unwrap_or_default(),
+                value: pair.value.unwrap_or_default(),
+            })
         };
-        let limit = |Object(limit): Object<Limit>| RateLimitOverride {
-            requests_per_unit: limit.requests_per_unit.map_or(0, |number| number.0),
-            unit: limit.unit.map_or(0, |unit| unit.0),
-            unit_multiplier: limit.unit_multiplier.map(|number| number.0),
+        let limit = |Object(limit): Object<Limit>| {
+            message!(RateLimitOverride {
+                requests_per_unit: limit.requests_per_unit.map_or(0, |number| number.0),
+                unit: limit.unit.map_or(0, |unit| unit.0),
+                unit_multiplier: limit
+                    .unit_multiplier
+                    .map(|it| message!(rls::UInt32Value { value: it.0 })),
+            })
         };
-        rls::RateLimitDescriptor {
+        message!(rls::RateLimitDescriptor {
             entries: entries.into_iter().map(entry).collect(),
             limit: self.limit.map(limit),
-            hits_addend: self.hits_addend.map(|hits| rls::UInt64Value { value: hits.0 }),
+            hits_addend: self.hits_addend.map(|hits| message!(rls::UInt64Value { value: hits.0 })),
             is_negative_hits: self.is_negative_hits.unwrap_or_default(),
-        }
+        })
     }
 }
 
@@ -159,16 +166,20 @@ mod tests {
         assert_eq!(parsed, parse(snake).unwrap());
         assert_eq!(parsed.hits_addend, 2);
         let descriptor = &parsed.descriptors[0];
-        let limit = RateLimitOverride { requests_per_unit: 5, unit: 2, unit_multiplier: Some(4) };
+        let limit = message!(RateLimitOverride {
+            requests_per_unit: 5,
+            unit: 2,
+            unit_multiplier: Some(message!(rls::UInt32Value { value: 4 })),
+        });
         assert_eq!(descriptor.limit, Some(limit));
-        assert_eq!(descriptor.hits_addend, Some(rls::UInt64Value { value: 3 }));
+        assert_eq!(descriptor.hits_addend, Some(message!(rls::UInt64Value { value: 3 })));
         assert!(descriptor.is_negative_hits);
     }
 
     #[test]
     fn null_is_treated_as_absent() {
         let parsed = parse(r#"{"domain":"d","descriptors":null,"hitsAddend":null}"#).unwrap();
-        assert_eq!(parsed, rls::RateLimitRequest { domain: "d".into(), ..Default::default() });
+        assert_eq!(parsed, message!(rls::RateLimitRequest { domain: "d".into() }));
     }
 
     #[test]

@@ -82,7 +82,7 @@ impl<'a> Status<'a> {
             requests_per_unit: limit.requests_per_unit,
             unit: limit.unit().as_str_name(),
             name: &limit.name,
-            unit_multiplier: limit.unit_multiplier,
+            unit_multiplier: limit.unit_multiplier.map(|it| it.value),
         };
         let seconds = |duration: &rls::Duration| format!("{}s", duration.seconds);
         Self {
@@ -100,12 +100,12 @@ fn object(object: &rls::Struct) -> Json {
 
 fn json(value: &rls::Value) -> Json {
     match &value.kind {
-        None | Some(Kind::NullValue(_)) => Json::Null,
         Some(Kind::BoolValue(value)) => (*value).into(),
         Some(Kind::NumberValue(number)) => number_json(*number),
         Some(Kind::StringValue(text)) => text.as_str().into(),
         Some(Kind::ListValue(list)) => list.values.iter().map(json).collect(),
         Some(Kind::StructValue(inner)) => object(inner),
+        _ => Json::Null,
     }
 }
 
@@ -128,25 +128,23 @@ fn is_zero(number: &u32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message;
 
     #[test]
     fn response_json_matches_the_reference() {
-        let limit = wire::RateLimit {
+        let limit = message!(wire::RateLimit {
             requests_per_unit: 1,
-            unit: wire::rate_limit::Unit::Minute.into(),
-            ..Default::default()
-        };
-        let status = wire::DescriptorStatus {
+            unit: wire::rate_limit::Unit::Minute.into()
+        });
+        let status = message!(wire::DescriptorStatus {
             code: wire::Code::OverLimit.into(),
             current_limit: Some(limit),
-            duration_until_reset: Some(rls::Duration { seconds: 37, nanos: 0 }),
-            ..Default::default()
-        };
-        let response = rls::RateLimitResponse {
+            duration_until_reset: Some(message!(rls::Duration { seconds: 37, nanos: 0 }))
+        });
+        let response = message!(rls::RateLimitResponse {
             overall_code: wire::Code::OverLimit.into(),
-            statuses: vec![status],
-            ..Default::default()
-        };
+            statuses: vec![status]
+        });
         let text = String::from_utf8(write_response(&response).unwrap()).unwrap();
         assert_eq!(
             text,
@@ -156,15 +154,14 @@ mod tests {
 
     #[test]
     fn dynamic_metadata_is_plain_json() {
-        let value = |kind| rls::Value { kind: Some(kind) };
-        let list = rls::ListValue { values: vec![value(Kind::NumberValue(2.0))] };
+        let value = |kind| message!(rls::Value { kind: Some(kind) });
+        let list = message!(rls::ListValue { values: vec![value(Kind::NumberValue(2.0))] });
         let fields = [
             ("n".to_owned(), value(Kind::NumberValue(0.5))),
             ("l".to_owned(), value(Kind::ListValue(list))),
         ];
-        let metadata = rls::Struct { fields: fields.into_iter().collect() };
-        let response =
-            rls::RateLimitResponse { dynamic_metadata: Some(metadata), ..Default::default() };
+        let metadata = message!(rls::Struct { fields: fields.into_iter().collect() });
+        let response = message!(rls::RateLimitResponse { dynamic_metadata: Some(metadata) });
         let text = String::from_utf8(write_response(&response).unwrap()).unwrap();
         assert_eq!(text, r#"{"dynamicMetadata":{"l":[2],"n":0.5}}"#);
     }

@@ -7,6 +7,7 @@ use tollgate_core::limit::{HeaderStyle, headers};
 use tollgate_core::time::Now;
 
 use crate::limit_headers::{self, LimitState, Retry};
+use crate::message;
 use crate::protobuf::Encoder;
 use crate::rls::{HeaderValue, RateLimitResponse};
 
@@ -41,7 +42,7 @@ pub fn add_headers(
     now: Now,
 ) {
     for_each_header(decision, style, names, now, |key, value| {
-        let header = HeaderValue { key: key.to_owned(), value, ..HeaderValue::default() };
+        let header = message!(HeaderValue { key: key.to_owned(), value });
         response.response_headers_to_add.push(header);
     });
 }

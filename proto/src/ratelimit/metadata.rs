@@ -5,6 +5,7 @@ use tollgate_core::decision::{Code, Decision};
 use tollgate_core::metadata::{Map, Value, merge};
 use tollgate_core::plan::{Item, Plan};
 
+use crate::message;
 use crate::rls::value::Kind;
 use crate::rls::{
     ListValue, RateLimitDescriptor, RateLimitRequest, RateLimitUnit, Struct, Value as WireValue,
@@ -41,7 +42,7 @@ pub fn dynamic_metadata(
     if let Some(name) = denied_by(plan, decision) {
         fields.push(("deniedBy".to_owned(), text(name)));
     }
-    Struct { fields: fields.into_iter().collect() }
+    message!(Struct { fields: fields.into_iter().collect() })
 }
 
 /// The name of the limit that denied the request, or its path where it has no name: that of the
@@ -80,7 +81,9 @@ fn descriptor(descriptor: &RateLimitDescriptor) -> WireValue {
             (number, 0) => format!("requests_per_unit:{number}"),
             (number, _) => format!("requests_per_unit:{number} unit:{unit}"),
         };
-        rendered.extend(limit.unit_multiplier.map(|it| format!(" unit_multiplier:{{value:{it}}}")));
+        rendered.extend(
+            limit.unit_multiplier.map(|it| format!(" unit_multiplier:{{value:{}}}", it.value)),
+        );
         fields.push(("limit".to_owned(), text(&rendered)));
     }
     if let Some(hits) = &descriptor.hits_addend {
@@ -91,8 +94,8 @@ fn descriptor(descriptor: &RateLimitDescriptor) -> WireValue {
 
 fn to_wire(value: &Value) -> WireValue {
     match value {
-        Value::Null => WireValue { kind: Some(Kind::NullValue(0)) },
-        Value::Boolean(value) => WireValue { kind: Some(Kind::BoolValue(*value)) },
+        Value::Null => message!(WireValue { kind: Some(Kind::NullValue(0)) }),
+        Value::Boolean(value) => message!(WireValue { kind: Some(Kind::BoolValue(*value)) }),
         Value::Number(value) => number(*value),
         Value::Text(value) => text(value),
         Value::List(values) => list(values.iter().map(to_wire)),
@@ -105,17 +108,21 @@ fn map(values: &Map) -> WireValue {
 }
 
 fn struct_value(fields: Vec<(String, WireValue)>) -> WireValue {
-    WireValue { kind: Some(Kind::StructValue(Struct { fields: fields.into_iter().collect() })) }
+    message!(WireValue {
+        kind: Some(Kind::StructValue(message!(Struct { fields: fields.into_iter().collect() })))
+    })
 }
 
 fn list(values: impl Iterator<Item = WireValue>) -> WireValue {
-    WireValue { kind: Some(Kind::ListValue(ListValue { values: values.collect() })) }
+    message!(WireValue {
+        kind: Some(Kind::ListValue(message!(ListValue { values: values.collect() })))
+    })
 }
 
 fn text(text: &str) -> WireValue {
-    WireValue { kind: Some(Kind::StringValue(text.to_owned())) }
+    message!(WireValue { kind: Some(Kind::StringValue(text.to_owned())) })
 }
 
 fn number(number: f64) -> WireValue {
-    WireValue { kind: Some(Kind::NumberValue(number)) }
+    message!(WireValue { kind: Some(Kind::NumberValue(number)) })
 }

@@ -130,7 +130,7 @@ fn read_override(
     };
     let unit = unit(limit.unit)
         .ok_or(RequestError::UnknownUnit { descriptor: index, unit: limit.unit })?;
-    let found = limit.unit_multiplier.unwrap_or(1);
+    let found = limit.unit_multiplier.map_or(1, |it| it.value);
     let error =
         || RequestError::InvalidMultiplier { descriptor: index, found, max: multiplier_max(unit) };
     let window = window(unit, found).ok_or_else(error)?;

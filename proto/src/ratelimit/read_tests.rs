@@ -3,6 +3,7 @@
 use prost::Message as _;
 
 use super::*;
+use crate::message;
 use crate::ratelimit::RequestView;
 use crate::rls::UInt64Value;
 use crate::rls::rate_limit_descriptor::{Entry as WireEntry, RateLimitOverride};
@@ -16,12 +17,13 @@ const BOUNDS: RequestBounds = RequestBounds {
 };
 
 fn descriptor(entries: &[(&str, &str)]) -> RateLimitDescriptor {
-    let entry = |&(key, value): &(&str, &str)| WireEntry { key: key.into(), value: value.into() };
-    RateLimitDescriptor { entries: entries.iter().map(entry).collect(), ..Default::default() }
+    let entry =
+        |&(key, value): &(&str, &str)| message!(WireEntry { key: key.into(), value: value.into() });
+    message!(RateLimitDescriptor { entries: entries.iter().map(entry).collect() })
 }
 
 fn request(descriptors: Vec<RateLimitDescriptor>) -> RateLimitRequest {
-    RateLimitRequest { domain: "d".into(), descriptors, hits_addend: 0 }
+    message!(RateLimitRequest { domain: "d".into(), descriptors, hits_addend: 0 })
 }
 
 fn refusal(request: &RateLimitRequest) -> RequestError {
@@ -53,7 +55,10 @@ fn bound_errors_name_the_field() {
         ),
         (request(vec![descriptor(&[("a", "toolong")])]), "descriptors[0].entries[0].value", [7, 6]),
         (
-            RateLimitRequest { domain: "123456789".into(), ..request(vec![descriptor(&[])]) },
+            message!(RateLimitRequest {
+                domain: "123456789".into(),
+                ..request(vec![descriptor(&[])])
+            }),
             "domain",
             [9, 8],
         ),
@@ -69,9 +74,12 @@ fn bound_errors_name_the_field() {
 #[test]
 fn undefined_override_unit_is_refused() {
     for number in [0, 8, 99, -1, i32::MIN] {
-        let limit =
-            Some(RateLimitOverride { requests_per_unit: 1, unit: number, unit_multiplier: None });
-        let wire = RateLimitDescriptor { limit, ..descriptor(&[("a", "b")]) };
+        let limit = Some(message!(RateLimitOverride {
+            requests_per_unit: 1,
+            unit: number,
+            unit_multiplier: None
+        }));
+        let wire = message!(RateLimitDescriptor { limit, ..descriptor(&[("a", "b")]) });
         let expected = RequestError::UnknownUnit { descriptor: 0, unit: number };
         assert_eq!(refusal(&request(vec![wire])), expected);
     }
@@ -94,9 +102,11 @@ fn entries_stay_with_their_descriptor() {
 #[test]
 fn hits_peeks_and_refunds_are_decoded() {
     let with = |hits: Option<u64>, is_negative_hits| {
-        let hits_addend = hits.map(|value| UInt64Value { value });
-        let wire = RateLimitDescriptor { hits_addend, is_negative_hits, ..descriptor(&[]) };
-        descriptors(&RateLimitRequest { hits_addend: 7, ..request(vec![wire]) }, &[]).unwrap()[0]
+        let hits_addend = hits.map(|value| message!(UInt64Value { value }));
+        let wire =
+            message!(RateLimitDescriptor { hits_addend, is_negative_hits, ..descriptor(&[]) });
+        descriptors(&message!(RateLimitRequest { hits_addend: 7, ..request(vec![wire]) }), &[])
+            .unwrap()[0]
             .charge
     };
     assert_eq!(with(None, false), None);
@@ -118,8 +128,13 @@ fn override_window_is_unit_times_multiplier() {
         (1, Some(0), Err(31_536_000)),
         (6, Some(u32::MAX), Err(1)),
     ] {
-        let limit = Some(RateLimitOverride { requests_per_unit: 2, unit, unit_multiplier });
-        let wire = request(vec![RateLimitDescriptor { limit, ..descriptor(&[]) }]);
+        let wrapped = unit_multiplier.map(|value| message!(crate::rls::UInt32Value { value }));
+        let limit = Some(message!(RateLimitOverride {
+            requests_per_unit: 2,
+            unit,
+            unit_multiplier: wrapped
+        }));
+        let wire = request(vec![message!(RateLimitDescriptor { limit, ..descriptor(&[]) })]);
         let expected = expected.map(|seconds| {
             let window = Window::from_duration(Duration::from_secs(seconds)).unwrap();
             Some(Override::PerUnit { requests_per_unit: 2, window })

@@ -8,21 +8,21 @@ use tollgate_core::time::NANOS_PER_SECOND;
 
 use crate::large::saturate;
 use crate::limit_headers::ceil_seconds;
+use crate::message;
 use crate::protobuf::Encoder;
-use crate::rls::RateLimitResponse;
 use crate::rls::rate_limit_response::rate_limit::Unit as WireUnit;
 use crate::rls::rate_limit_response::{Code as WireCode, DescriptorStatus, RateLimit};
+use crate::rls::{RateLimitResponse, UInt32Value};
 
 /// Builds the response: one status per descriptor, in request order.
 ///
 /// `reads_multiplier` says whether the caller knows `unit_multiplier`. It is called only for a
 /// window that needs one.
 pub fn response(decision: &Decision<'_>, reads_multiplier: &dyn Fn() -> bool) -> RateLimitResponse {
-    RateLimitResponse {
+    message!(RateLimitResponse {
         overall_code: code(decision.overall).into(),
-        statuses: decision.statuses.iter().map(|one| status(one, reads_multiplier)).collect(),
-        ..RateLimitResponse::default()
-    }
+        statuses: decision.statuses.iter().map(|one| status(one, reads_multiplier)).collect()
+    })
 }
 
 /// Encodes the same response.
@@ -55,22 +55,23 @@ pub fn encode_response(
 }
 
 fn status(status: &Status<'_>, reads_multiplier: &dyn Fn() -> bool) -> DescriptorStatus {
-    DescriptorStatus {
+    message!(DescriptorStatus {
         code: code(status.code).into(),
         current_limit: status.current.as_ref().map(|current| limit(current, reads_multiplier)),
         limit_remaining: saturate(status.remaining),
         duration_until_reset: status.current.as_ref().map(|at| whole_seconds(at.reset_after)),
-    }
+        quota: None,
+    })
 }
 
 fn limit(current: &CurrentLimit<'_>, reads_multiplier: &dyn Fn() -> bool) -> RateLimit {
     let (unit, unit_multiplier) = wire_window(current.quota.window, reads_multiplier);
-    RateLimit {
+    message!(RateLimit {
         name: current.name.map(|name| name.to_string()).unwrap_or_default(),
         requests_per_unit: saturate(current.quota.limit),
         unit: unit.into(),
-        unit_multiplier,
-    }
+        unit_multiplier: unit_multiplier.map(|value| message!(UInt32Value { value })),
+    })
 }
 
 /// A window's unit and multiplier. Envoy reports their product to clients, and no window if the
@@ -97,7 +98,7 @@ fn factor(window: Window) -> Option<(WireUnit, Option<u32>)> {
 
 fn whole_seconds(duration: Duration) -> crate::rls::Duration {
     let seconds = i64::try_from(ceil_seconds(duration)).unwrap_or(i64::MAX);
-    crate::rls::Duration { seconds, nanos: 0 }
+    message!(crate::rls::Duration { seconds, nanos: 0 })
 }
 
 fn code(code: Code) -> WireCode {

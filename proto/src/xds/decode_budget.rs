@@ -118,6 +118,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
+    use crate::message;
     use crate::xds::{Any, DiscoveryResponse, Kind, RateLimitConfig, RateLimitDescriptor};
     use crate::xds::{RateLimitPolicy, RateLimitReplace, Struct, Value};
 
@@ -144,8 +145,8 @@ mod tests {
     #[test]
     fn everything_that_is_allocated_counts() {
         let replaces = vec![RateLimitReplace::default(); 3];
-        let text = |text: &str| Value { kind: Some(Kind::StringValue(text.into())) };
-        let metadata = Struct { fields: [("a".to_owned(), text("b"))].into() };
+        let text = |text: &str| message!(Value { kind: Some(Kind::StringValue(text.into())) });
+        let metadata = message!(Struct { fields: [("a".to_owned(), text("b"))].into() });
         let leaf = RateLimitDescriptor {
             rate_limit: Some(RateLimitPolicy { replaces, ..Default::default() }),
             metadata: Some(metadata),
@@ -166,7 +167,7 @@ mod tests {
 
     #[test]
     fn resources_are_counted_not_scanned() {
-        let any = Any { type_url: String::new(), value: vec![0xff; 9] };
+        let any = message!(Any { type_url: String::new(), value: vec![0xff; 9] });
         let response = DiscoveryResponse { resources: vec![any; 3], ..Default::default() };
         let bytes = response.encode_to_vec();
         assert_eq!(

@@ -37,7 +37,7 @@ async fn child_that_appends_until_it_is_killed() {
     let mut storage =
         open_storage(&dir, if is_synced { Durability::Disk } else { Durability::Os }).await;
     let first = storage.memory.stats().last.map_or(0, |last| last.index + 1);
-    for index in first.. {
+    for index in first..=u64::MAX {
         let data = Data(Bytes::from(vec![index as u8; 2_400]));
         let entry = Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(data) };
         storage.log.blocking_append([entry]).await.expect("appended");

@@ -5,7 +5,7 @@ use std::fs;
 
 use futures_util::stream;
 use openraft::EntryPayload;
-use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _, RaftStateMachine as _};
+use openraft::storage::RaftLogStorageExt as _;
 
 use super::corruption_tests::{append, populated_dir};
 use super::fixture::{FaultyDir, options};

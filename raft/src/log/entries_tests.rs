@@ -100,7 +100,7 @@ proptest! {
                 }
             }
             let expected: Vec<u64> = model.entries.iter().map(|entry| entry.0).collect();
-            prop_assert_eq!(indexes(&entries.range(..)), expected.clone());
+            prop_assert_eq!(indexes(&entries.range(..)), &*expected);
             prop_assert_eq!(entries.last().map(|last| last.index), model.last());
             prop_assert_eq!(entries.stamp(), model.stamp());
             prop_assert_eq!(entries.len(), expected.len());
@@ -108,9 +108,9 @@ proptest! {
             prop_assert_eq!(entries.bytes(), bytes);
             let in_range = |index: &&u64| (start..start + len).contains(*index);
             let within: Vec<u64> = expected.iter().filter(in_range).copied().collect();
-            prop_assert_eq!(indexes(&entries.range(start..start + len)), within.clone());
+            prop_assert_eq!(indexes(&entries.range(start..start + len)), &*within);
             if len > 0 {
-                prop_assert_eq!(indexes(&entries.range(start..=start + len - 1)), within.clone());
+                prop_assert_eq!(indexes(&entries.range(start..=start + len - 1)), &*within);
             }
             let first = entries.limited_range(start, start + len, 3 * ENTRY_OVERHEAD);
             prop_assert!(within.starts_with(&indexes(&first)));

@@ -76,7 +76,7 @@ pub fn validate_labels(labels: &Labels) -> Result<(), String> {
 pub fn validate_key_text(text: &str, allow_placeholders: bool) -> Result<(), String> {
     let is_short = text.len() <= *KEY_BYTES.end();
     let placeholder =
-        Some(text).filter(|_| is_short && !allow_placeholders).and_then(Placeholder::in_key);
+        (is_short && !allow_placeholders).then_some(text).and_then(Placeholder::in_key);
     if let Some(placeholder) = placeholder {
         return Err(format!("`key` {placeholder}"));
     }

@@ -110,7 +110,7 @@ impl BudgetPermit {
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), BudgetError> {
         let Shared { used, bytes_max, .. } = self.budget.0;
         // Relaxed: the counter guards no other data.
-        let taken = used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| {
+        let taken = used.try_update(Ordering::Relaxed, Ordering::Relaxed, |held| {
             held.checked_add(bytes).filter(|sum| sum <= bytes_max)
         });
         taken.map_err(|_| self.budget.refuse())?;

@@ -213,7 +213,7 @@ impl<'a> Attempts<'a> {
                     return Some(node);
                 }
                 node.health().set_failing(true);
-                self.untried(now).or(Some(node).filter(|_| !error.is_connect_failure()))
+                self.untried(now).or((!error.is_connect_failure()).then_some(node))
             }
             NodeError::Lost(_) => {
                 self.all[index].stage = Stage::Lost;

@@ -146,11 +146,11 @@ impl Nodes {
     pub(crate) fn earn_retry(&self) {
         // A full budget needs no write.
         let deposit = |old| Some(BUDGET.deposit(old)).filter(|new| *new != old);
-        let _ = self.balance.fetch_update(Relaxed, Relaxed, deposit);
+        let _ = self.balance.try_update(Relaxed, Relaxed, deposit);
     }
 
     pub(crate) fn spend_retry(&self) -> bool {
-        self.balance.fetch_update(Relaxed, Relaxed, RetryBudget::withdraw).is_ok()
+        self.balance.try_update(Relaxed, Relaxed, RetryBudget::withdraw).is_ok()
     }
 
     pub(crate) fn current(&self) -> Arc<NodeSet> {

@@ -87,7 +87,7 @@ impl<'a> Document<'a> {
         let path = if file.is_empty() { own.to_owned() } else { own.with_file_name(&*file) };
         let root = self.load(&normalize(&path), reference)?;
         let mut steps = pointer.split('/');
-        let start = Some(&root).filter(|_| steps.next() == Some(""));
+        let start = (steps.next() == Some("")).then_some(&root);
         let found = steps.fold(start, |node, step| {
             let step = step.replace("~1", "/").replace("~0", "~");
             node?.get(&step).or_else(|| node?.items().get(step.parse::<usize>().ok()?))

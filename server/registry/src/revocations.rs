@@ -149,9 +149,10 @@ pub(super) fn is_scoped(record: &Record) -> bool {
 }
 
 fn parse_id(id: &str) -> Option<Vec<u8>> {
-    let digits = id.as_bytes().chunks_exact(2);
-    let is_whole = digits.remainder().is_empty() && id.is_ascii();
-    let bytes = digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
+    let (pairs, rest) = id.as_bytes().as_chunks::<2>();
+    let is_whole = rest.is_empty() && id.is_ascii();
+    let bytes =
+        pairs.iter().map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
     if is_whole { bytes.collect() } else { None }
 }
 

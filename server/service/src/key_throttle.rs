@@ -80,7 +80,7 @@ impl KeyThrottle {
     ) -> Option<Duration> {
         let (slot, now) = (self.slot(source)?, now.as_nanos());
         let (step, end) = step_and_end(max, now);
-        let counted = slot.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |until| {
+        let counted = slot.try_update(Ordering::Relaxed, Ordering::Relaxed, |until| {
             let next = until.max(now).saturating_add(step);
             (next <= end).then_some(next)
         });

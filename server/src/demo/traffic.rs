@@ -46,7 +46,7 @@ pub(super) async fn run(Targets { edge, http, key }: Targets) {
             r#"{{"hits":{hits},"subject":{{"limit":{{"name":"search","values":{{"client":"{client}"}}}}}}}}"#
         )
     };
-    for step in 0_u64.. {
+    for step in 0..=u64::MAX {
         for (client, first, steps) in SEARCHERS {
             if step % steps == 0 {
                 let body = search(client, if step == 0 { first } else { 1 });

@@ -255,10 +255,7 @@ impl DecisionMetrics {
 
     /// Counts a response.
     pub fn count(&self, response: &RateLimitResponse) {
-        match response.overall_code() {
-            Code::Ok => self.allowed.increment(1),
-            Code::OverLimit | Code::Unknown => self.denied.increment(1),
-        }
+        self.count_verdict(response.overall_code() == Code::Ok);
     }
 
     /// Counts a decision.

@@ -48,7 +48,7 @@ impl Sampler {
     #[cold]
     fn update(&self, sequence: u64, period: u32, budget: u32) -> Option<u32> {
         let mut weight = None;
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |packed| {
+        let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |packed| {
             let mut state = State::unpack(packed).in_period(period, budget);
             weight = state.picks(sequence).then_some(1 << state.shift);
             state.taken += u32::from(weight.is_some());

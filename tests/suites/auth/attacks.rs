@@ -10,6 +10,7 @@ use serde_json::json;
 use tollgate_proto::authorization::{
     AttributeContext, CheckRequest, CheckResponse, HttpAttributes, HttpResponse, attribute_context,
 };
+use tollgate_proto::message;
 use tollgate_tests::certificates::TestCa;
 use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
@@ -26,16 +27,15 @@ const FIELDS_MAX: usize = 100;
 
 /// A request with one header, as Envoy sends it.
 pub(crate) fn check_request(target: &str, name: &str, value: &str) -> Vec<u8> {
-    let http = HttpAttributes {
+    let http = message!(HttpAttributes {
         method: "GET".to_owned(),
         host: "api.shop".to_owned(),
         path: target.to_owned(),
-        headers: [(name.to_owned(), value.to_owned())].into(),
-        ..HttpAttributes::default()
-    };
-    let request = attribute_context::Request { time: None, http: Some(http) };
-    let attributes = AttributeContext { request: Some(request), ..AttributeContext::default() };
-    CheckRequest { attributes: Some(attributes) }.encode_to_vec()
+        headers: [(name.to_owned(), value.to_owned())].into()
+    });
+    let request = message!(attribute_context::Request { time: None, http: Some(http) });
+    let attributes = message!(AttributeContext { request: Some(request) });
+    message!(CheckRequest { attributes: Some(attributes) }).encode_to_vec()
 }
 
 /// The status that Envoy returns to the client, or `None` if allowed. The call itself must not

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde_json::json;
 use tollgate_proto::authorization::{CheckRequest, Peer};
+use tollgate_proto::message;
 use tollgate_tests::certificates::{IssuedCert, TestCa};
 use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
@@ -139,7 +140,7 @@ async fn proxies_report_the_bound_certificate() -> anyhow::Result<()> {
 
         let mut message = CheckRequest::decode(&*check_request("/", bearer.0, bearer.1))?;
         message.attributes.get_or_insert_default().source =
-            Some(Peer { certificate: pem, ..Peer::default() });
+            Some(message!(Peer { certificate: pem }));
         let mut envoy = RawGrpc::connect(fixture.node.decide_addr()).await?;
         let response = envoy.call(CHECK, &message.encode_to_vec()).await?;
         ensure!(denied_status("ext_authz", &response)?.unwrap_or(200) == i32::from(status));

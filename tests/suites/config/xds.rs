@@ -5,6 +5,7 @@
 
 use anyhow::{Context as _, ensure};
 use prost::Message as _;
+use tollgate_proto::message;
 use tollgate_proto::xds::RateLimitConfig;
 use tollgate_tests::ads::{Any, FakeAds, RATE_LIMIT_CONFIG};
 use tollgate_tests::http;
@@ -288,7 +289,8 @@ async fn huge_names_keep_output_bounded() -> anyhow::Result<()> {
     const LINE_MAX: usize = 8 << 10;
     const PAGE_MAX: usize = 256 << 10;
     let huge_name = "x".repeat(1 << 20);
-    let unreadable = Any { type_url: RATE_LIMIT_CONFIG.into(), value: named_garbage(&huge_name) };
+    let unreadable =
+        message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: named_garbage(&huge_name) });
     let all = vec![domain("d", 5_000, true), domain(&huge_name, 5, false), unreadable];
     let ads = FakeAds::start("1", all, None)?;
     let node = XdsNode::start(&ads, &[FORCED]).await?;

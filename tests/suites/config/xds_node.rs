@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use prost::Message as _;
 use tempfile::TempDir;
+use tollgate_proto::message;
 use tollgate_proto::xds::{RateLimitConfig, RateLimitDescriptor, RateLimitPolicy, RateLimitUnit};
 use tollgate_tests::ads::{Any, FakeAds, RATE_LIMIT_CONFIG, RecordedRequest};
 use tollgate_tests::binary;
@@ -44,7 +45,7 @@ fn node(text: &str) -> RateLimitDescriptor {
 
 pub(crate) fn resource(domain: &str, descriptors: Vec<RateLimitDescriptor>) -> Any {
     let config = RateLimitConfig { name: domain.into(), domain: domain.into(), descriptors };
-    Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() }
+    message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() })
 }
 
 /// Domain with the one rule `k`, good or not.

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tollgate_client::{Check, Decide as _};
 use tollgate_proto::authorization as authz;
 use tollgate_proto::authorization::authorization_client::AuthorizationClient;
+use tollgate_proto::message;
 use tollgate_tests::agent::Agent;
 use tollgate_tests::http;
 use tollgate_tests::slow_link::SlowLink;
@@ -153,20 +154,19 @@ routes: [{id: all, auth: none, limits: [slots, seen]}]\n";
     let link = SlowLink::start(node.decide_addr(), Duration::from_millis(600)).await?;
     let agent = Agent::start(node.dir(), "x", &[link.address], "", sections).await?;
     let channel = Endpoint::try_from(agent.endpoint()?)?.connect().await?;
-    let http = authz::HttpAttributes {
+    let http = message!(authz::HttpAttributes {
         method: "GET".into(),
         host: "a".into(),
-        path: "/".into(),
-        ..Default::default()
-    };
-    let attributes = authz::AttributeContext {
-        request: Some(authz::Request { http: Some(http), ..Default::default() }),
-        context_extensions: [("tollgate.reports_end".to_owned(), String::new())].into(),
-        ..Default::default()
-    };
+        path: "/".into()
+    });
+    let attributes = message!(authz::AttributeContext {
+        request: Some(message!(authz::Request { http: Some(http) })),
+        context_extensions: [("tollgate.reports_end".to_owned(), String::new())].into()
+    });
     let check = async |millis| {
-        let mut request =
-            tonic::Request::new(authz::CheckRequest { attributes: Some(attributes.clone()) });
+        let mut request = tonic::Request::new(message!(authz::CheckRequest {
+            attributes: Some(attributes.clone())
+        }));
         request.set_timeout(Duration::from_millis(millis));
         let response = AuthorizationClient::new(channel.clone()).check(request).await.ok()?;
         Some(tonic::Code::from(response.into_inner().status?.code))

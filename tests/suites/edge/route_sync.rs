@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use tollgate_config::Config;
 use tollgate_proto::authorization::authorization_client::AuthorizationClient;
 use tollgate_proto::authorization::{AttributeContext, CheckRequest, HttpAttributes, Request};
+use tollgate_proto::message;
 use tollgate_service::authorize::{ROUTE_HASH_KEY, ROUTES_VERSION_KEY};
 use tollgate_tests::agent::Agent;
 use tollgate_tests::process::Process;
@@ -264,19 +265,15 @@ async fn restarted_node_judges_old_routes_whole() -> anyhow::Result<()> {
 
 /// The gRPC status in the response to an ext_authz call.
 async fn authorize(to: SocketAddr, path: &str, context: &[(&str, &str)]) -> anyhow::Result<i32> {
-    let http = HttpAttributes {
-        method: "GET".into(),
-        host: "a".into(),
-        path: path.into(),
-        ..HttpAttributes::default()
-    };
-    let attributes = Some(AttributeContext {
-        request: Some(Request { http: Some(http), ..Request::default() }),
-        context_extensions: context.iter().map(|it| (it.0.into(), it.1.into())).collect(),
-        ..AttributeContext::default()
-    });
+    let http =
+        message!(HttpAttributes { method: "GET".into(), host: "a".into(), path: path.into() });
+    let attributes = Some(message!(AttributeContext {
+        request: Some(message!(Request { http: Some(http) })),
+        context_extensions: context.iter().map(|it| (it.0.into(), it.1.into())).collect()
+    }));
     let channel = tonic::transport::Endpoint::new(format!("http://{to}"))?.connect().await?;
-    let response = AuthorizationClient::new(channel).check(CheckRequest { attributes }).await?;
+    let response =
+        AuthorizationClient::new(channel).check(message!(CheckRequest { attributes })).await?;
     Ok(response.into_inner().status.context("no status")?.code)
 }
 

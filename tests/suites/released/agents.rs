@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tollgate_proto::authorization::authorization_client::AuthorizationClient;
 use tollgate_proto::authorization::{AttributeContext, CheckRequest, HttpAttributes, Request};
+use tollgate_proto::message;
 use tollgate_tests::process::Process;
 use tollgate_tests::released::{Version, versions};
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Tollgate};
@@ -76,16 +77,16 @@ async fn authorize(agent: &Process, created: &Value) -> anyhow::Result<Code> {
     let event = events.iter().find(|it| it["listener"] == "decide").context("no listener")?;
     let address = event["address"].as_str().context("no address")?;
     let key = created["key"].as_str().context("no key")?;
-    let http = HttpAttributes {
+    let http = message!(HttpAttributes {
         method: "GET".into(),
         host: "a".into(),
         path: "/".into(),
-        headers: [("x-api-key".into(), key.into())].into(),
-        ..HttpAttributes::default()
-    };
-    let request = Some(Request { http: Some(http), ..Request::default() });
-    let attributes = Some(AttributeContext { request, ..AttributeContext::default() });
+        headers: [("x-api-key".into(), key.into())].into()
+    });
+    let request = Some(message!(Request { http: Some(http) }));
+    let attributes = Some(message!(AttributeContext { request }));
     let channel = tonic::transport::Endpoint::new(format!("http://{address}"))?.connect().await?;
-    let response = AuthorizationClient::new(channel).check(CheckRequest { attributes }).await?;
+    let response =
+        AuthorizationClient::new(channel).check(message!(CheckRequest { attributes })).await?;
     Ok(response.into_inner().status.context("no status")?.code.into())
 }

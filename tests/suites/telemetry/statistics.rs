@@ -9,6 +9,7 @@ use prost::Message as _;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinSet;
+use tollgate_proto::message;
 use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::envoy_bootstrap::Bootstrap;
 use tollgate_tests::envoy_route::{Route, generic_key};
@@ -300,7 +301,7 @@ impl RateLimitService for Recorder {
         // The test is over if nobody listens.
         let _ = self.0.send(timeout);
         let overall_code = Code::Ok.into();
-        Ok(tonic::Response::new(RateLimitResponse { overall_code, ..Default::default() }))
+        Ok(tonic::Response::new(message!(RateLimitResponse { overall_code })))
     }
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn toolchain(manifest: &str) -> Option<(&str, usize)> {
     lines.find_map(|(index, line)| {
         let (key, value) = line.split_once('=')?;
         let is_match = key.trim() == "rust-version";
-        Some((value.split('"').nth(1)?, index + 1)).filter(|_| is_match)
+        is_match.then_some((value.split('"').nth(1)?, index + 1))
     })
 }
 

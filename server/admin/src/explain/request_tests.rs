@@ -82,7 +82,7 @@ proptest! {
             let key = keys.get(key);
             let headers: Vec<_> = key.iter().map(|key| json!({"name": "x-api-key", "value": key})).collect();
             let input = json!({"url": format!("http://a{target}"), "method": method, "headers": headers, "client_ip": address});
-            let explained = explain(&decider, serde_json::from_value(input.clone()).unwrap()).now_or_never().unwrap().unwrap();
+            let explained = explain(&decider, serde_json::from_value(input).unwrap()).now_or_never().unwrap().unwrap();
             let headers = Headers::by_line(key.iter().map(|key| ("x-api-key", key.as_bytes())).collect());
             let (scheme, host, source) = ("http", "a", address.parse().ok());
             let request = AuthRequest { method, scheme, host, target, headers, source, ..AuthRequest::default() };

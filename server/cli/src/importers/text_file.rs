@@ -39,7 +39,7 @@ fn read_bytes(file: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+    let units = bytes.as_chunks().0.iter().map(|pair| unit(*pair));
     let text = char::decode_utf16(units).collect::<Result<String, _>>();
     text.map_err(|_| "invalid UTF-16; save the file as UTF-8 text or `CSV UTF-8`".to_owned())
 }

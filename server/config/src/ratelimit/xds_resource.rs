@@ -194,7 +194,6 @@ impl NodeBuilder {
 
     fn value(&mut self, from: &Value) -> Node {
         match &from.kind {
-            None | Some(WireKind::NullValue(_)) => self.plain("null"),
             Some(WireKind::NumberValue(number)) => self.plain(&yaml_number(*number)),
             Some(WireKind::StringValue(text)) => self.text(text),
             Some(WireKind::BoolValue(value)) => self.plain(&value.to_string()),
@@ -203,6 +202,7 @@ impl NodeBuilder {
                 let elements = list.values.iter().map(|value| self.value(value)).collect();
                 self.node(Kind::Sequence(elements))
             }
+            _ => self.plain("null"),
         }
     }
 }

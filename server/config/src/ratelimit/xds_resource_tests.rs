@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use tollgate_core::limit::{Bound, Unit, Window};
 use tollgate_core::metadata::Value as MetadataValue;
+use tollgate_proto::message;
 use tollgate_proto::xds::RateLimitReplace;
 
 use super::*;
@@ -182,13 +183,13 @@ fn duplicate_resource_fails_only_its_domain() {
 
 #[test]
 fn metadata_is_preserved_and_validated() {
-    let number = |number| Value { kind: Some(WireKind::NumberValue(number)) };
+    let number = |number| message!(Value { kind: Some(WireKind::NumberValue(number)) });
     let with = |fields: Vec<(&str, Value)>| {
         let fields = fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let metadata = Some(Struct { fields });
+        let metadata = Some(message!(Struct { fields }));
         config("d", vec![RateLimitDescriptor { metadata, ..leaf("a", "", policy(1, 1)) }])
     };
-    let text = Value { kind: Some(WireKind::StringValue("1".into())) };
+    let text = message!(Value { kind: Some(WireKind::StringValue("1".into())) });
     let fields = vec![("n", number(1.5)), ("big", number(1e300)), ("t", text)];
     let rules = validate_one(with(fields)).unwrap();
     let metadata = rules.nodes()[0].limits[0].metadata.clone().unwrap();

@@ -40,7 +40,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &raw::RawListeners, base_dir: &Pat
     }
     let served = all.iter().zip(addresses).filter_map(|((name, _), address)| {
         let is_served = *name != "grpc" || decide_socket.is_none();
-        Some(((*name).to_owned(), address?)).filter(|_| is_served)
+        is_served.then_some(((*name).to_owned(), address?))
     });
     let (edge, edge_others) = edge_addresses(root, &raw.edge, served.collect(), base_dir);
     // The stand-in for an invalid address is never used: the issue is recorded.

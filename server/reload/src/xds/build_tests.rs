@@ -2,6 +2,7 @@
 
 use tollgate_config::ResponseOptions;
 use tollgate_core::key::KeySecret;
+use tollgate_proto::message;
 use tollgate_proto::xds::{
     Any, DiscoveryResponse, RateLimitDescriptor, RateLimitPolicy, RateLimitUnit,
 };
@@ -24,7 +25,7 @@ fn config(domain: &str, key: &str, number: u32) -> RateLimitConfig {
 }
 
 fn any(config: &RateLimitConfig) -> Any {
-    Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() }
+    message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() })
 }
 
 fn response(resources: Vec<Any>) -> Response {
@@ -139,7 +140,7 @@ fn never_valid_domain_is_unavailable() {
 fn unreadable_resource_retains_missing_domains() {
     let mut node = Node::new();
     node.apply(vec![any(&config("a", "k", 1)), any(&config("b", "k", 1))]);
-    let garbage = Any { type_url: RATE_LIMIT_CONFIG.into(), value: vec![0x0a, 9, b'x'] };
+    let garbage = message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: vec![0x0a, 9, b'x'] });
     let errors = node.apply(vec![any(&config("a", "k", 2)), garbage]);
     assert_eq!(errors, [format!("resource 0: {}", BudgetError::Bytes)]);
     assert_eq!(node.domains(), pairs(&[("a", 2), ("b", 1)]));
@@ -150,7 +151,8 @@ fn unreadable_resource_retains_missing_domains() {
 #[test]
 fn unreadable_resource_freezes_merged_domains() {
     let merged = Options { merge_domains: true };
-    let garbage = || Any { type_url: RATE_LIMIT_CONFIG.into(), value: vec![0x0a, 9, b'x'] };
+    let garbage =
+        || message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: vec![0x0a, 9, b'x'] });
     let part = |name: &str, key, number| {
         any(&RateLimitConfig { name: name.into(), ..config("a", key, number) })
     };
@@ -167,7 +169,8 @@ fn unreadable_resource_freezes_merged_domains() {
 #[test]
 fn foreign_and_domainless_resources_are_refused() {
     let mut node = Node::new();
-    let foreign = Any { type_url: "type.googleapis.com/a.B".into(), ..any(&config("a", "k", 1)) };
+    let foreign =
+        message!(Any { type_url: "type.googleapis.com/a.B".into(), ..any(&config("a", "k", 1)) });
     let nameless = RateLimitConfig { name: "n".into(), ..config("", "k", 1) };
     let errors = node.apply(vec![foreign, any(&nameless)]);
     let [foreign, nameless] = &errors[..] else { panic!("{errors:?}") };

@@ -6,6 +6,7 @@ use tollgate_config::xds::{Backoff, Headers, Target};
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{ManualClock, Wall};
+use tollgate_proto::message;
 use tollgate_proto::xds::{
     Any, DiscoveryResponse, RATE_LIMIT_CONFIG, RateLimitConfig, RateLimitDescriptor,
 };
@@ -61,7 +62,7 @@ impl Fixture {
             let rule = RateLimitDescriptor { key: key.into(), ..Default::default() };
             let (name, domain) = ((*domain).into(), (*domain).into());
             let config = RateLimitConfig { name, domain, descriptors: vec![rule] };
-            Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() }
+            message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() })
         };
         let resources = domains.iter().map(any).collect();
         let type_url = RATE_LIMIT_CONFIG.into();

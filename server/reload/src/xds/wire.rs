@@ -7,6 +7,7 @@ use bytes::{Buf as _, Bytes};
 use prost::Message as _;
 use siphasher::sip::SipHasher13;
 use tollgate_config::xds::Settings;
+use tollgate_proto::message;
 use tollgate_proto::xds::{
     Any, BudgetError, DecodeBudget, DiscoveryRequest, DiscoveryResponse, Kind, Node,
     RATE_LIMIT_CONFIG, ResourceName, Shape, Status as WireStatus, Struct, Value,
@@ -66,7 +67,7 @@ impl Response {
 
 impl RawResource {
     fn from_any(any: Any) -> Self {
-        let Any { type_url, value: bytes } = any;
+        let Any { type_url, value: bytes, .. } = any;
         // An undecodable resource has no name; the full decode reports why.
         let name = ResourceName::decode(&*bytes).unwrap_or_default().name;
         Self { name, bytes, type_url }
@@ -87,28 +88,24 @@ fn hash(resources: &[RawResource]) -> u64 {
 
 /// Builds the full message for `request`.
 pub(super) fn message(settings: &Settings, request: Request) -> DiscoveryRequest {
-    let text = |text: &String| Value { kind: Some(Kind::StringValue(text.clone())) };
+    let text = |text: &String| message!(Value { kind: Some(Kind::StringValue(text.clone())) });
     let fields = settings.node_metadata.iter().map(|(name, value)| (name.clone(), text(value)));
-    let node = Node {
+    let node = message!(Node {
         id: settings.node_id.clone(),
-        metadata: Some(Struct { fields: fields.collect() }),
-        user_agent_name: "tollgate".to_owned(),
-        ..Node::default()
-    };
-    let error_detail = request.error_detail.map(|message| WireStatus {
-        code: INVALID_ARGUMENT,
-        message,
-        details: Vec::new(),
+        metadata: Some(message!(Struct { fields: fields.collect() })),
+        user_agent_name: "tollgate".to_owned()
     });
-    DiscoveryRequest {
+    let error_detail = request.error_detail.map(|message| {
+        message!(WireStatus { code: INVALID_ARGUMENT, message, details: Vec::new() })
+    });
+    message!(DiscoveryRequest {
         version_info: request.version,
         node: Some(node),
         // No names: all resources of the type.
         type_url: RATE_LIMIT_CONFIG.to_owned(),
         response_nonce: request.nonce,
-        error_detail,
-        ..DiscoveryRequest::default()
-    }
+        error_detail
+    })
 }
 
 /// Encodes requests and leaves responses as raw bytes.
@@ -157,7 +154,7 @@ mod tests {
     fn response(names: &[&str]) -> Vec<u8> {
         let any = |name: &&str| {
             let config = RateLimitConfig { name: (*name).into(), ..Default::default() };
-            Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() }
+            message!(Any { type_url: RATE_LIMIT_CONFIG.into(), value: config.encode_to_vec() })
         };
         let resources = names.iter().map(any).collect();
         DiscoveryResponse { version_info: "1".into(), resources, ..Default::default() }

@@ -9,6 +9,7 @@ use tollgate_proto::authorization::{
     AttributeContext, CheckRequest, CheckRequestView, HeaderMap, HeaderValue, HttpAttributes,
     attribute_context,
 };
+use tollgate_proto::message;
 
 use super::{
     Authorization, AuthzResult, SharedAuthState, authorization, parse_envoy_request, response,
@@ -43,19 +44,16 @@ type HeaderLine<'a> = (&'a str, &'a [u8]);
 
 /// An Envoy check request, in either header format.
 fn message(method: &str, target: &str, lines: &[HeaderLine<'_>], is_raw: bool) -> CheckRequest {
-    let mut http = HttpAttributes {
+    let mut http = message!(HttpAttributes {
         method: method.to_owned(),
         path: target.to_owned(),
-        host: "api.shop".to_owned(),
-        ..HttpAttributes::default()
-    };
+        host: "api.shop".to_owned()
+    });
     if is_raw {
-        let line = |(name, value): &HeaderLine<'_>| HeaderValue {
-            key: (*name).to_owned(),
-            raw_value: value.to_vec(),
-            ..HeaderValue::default()
+        let line = |(name, value): &HeaderLine<'_>| {
+            message!(HeaderValue { key: (*name).to_owned(), raw_value: value.to_vec() })
         };
-        http.header_map = Some(HeaderMap { headers: lines.iter().map(line).collect() });
+        http.header_map = Some(message!(HeaderMap { headers: lines.iter().map(line).collect() }));
     } else {
         for (name, value) in lines {
             // Envoy replaces invalid UTF-8 and merges lines of one name.
@@ -64,17 +62,11 @@ fn message(method: &str, target: &str, lines: &[HeaderLine<'_>], is_raw: bool) -
             *merged = if merged.is_empty() { value } else { format!("{merged},{value}") };
         }
     }
-    let request = attribute_context::Request { time: None, http: Some(http) };
-    let source = attribute_context::Peer {
-        principal: "spiffe://prod/gateway".to_owned(),
-        ..attribute_context::Peer::default()
-    };
-    let attributes = AttributeContext {
-        request: Some(request),
-        source: Some(source),
-        ..AttributeContext::default()
-    };
-    CheckRequest { attributes: Some(attributes) }
+    let request = message!(attribute_context::Request { time: None, http: Some(http) });
+    let source =
+        message!(attribute_context::Peer { principal: "spiffe://prod/gateway".to_owned() });
+    let attributes = message!(AttributeContext { request: Some(request), source: Some(source) });
+    message!(CheckRequest { attributes: Some(attributes) })
 }
 
 struct Fixture(Authorization);

@@ -54,9 +54,9 @@ impl Marks<'_> {
     ) -> Result<Option<u64>, Box<Denial>> {
         let price = limit.response_cost().map(|cost| cost.expression.source());
         // One write, because SipHash is slow for many short ones. No text has the byte 0xff.
-        let mut bytes = SmallVec::<[u8; 128]>::from_slice(&[limit.is_shadow.into()]);
+        let mut bytes = SmallVec::<u8, 128>::from([u8::from(limit.is_shadow)]);
         for text in entries.map(|entry| entry.value).chain(price) {
-            bytes.extend_from_slice(text.as_bytes());
+            bytes.extend(text.as_bytes());
             bytes.push(0xff);
         }
         let key = mark_key(&bytes);

@@ -56,7 +56,7 @@ struct LineBudget(AtomicU64);
 impl LineBudget {
     /// Counts one more in this second, if there may be one more.
     fn take(&self, second: u64, max: u64) -> bool {
-        let taken = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| {
+        let taken = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| {
             let count = if last >> 16 == second { last & 0xffff } else { 0 };
             (count < max).then_some(second << 16 | (count + 1))
         });

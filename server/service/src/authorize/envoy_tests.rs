@@ -10,6 +10,7 @@ use tollgate_core::time::Wall;
 use tollgate_proto::authorization::{
     AttributeContext, CheckRequest, CheckResponse, HeaderValue, HttpAttributes, HttpResponse,
 };
+use tollgate_proto::message;
 
 use super::*;
 
@@ -97,37 +98,35 @@ fn every_denial_is_one_for_envoy() {
 fn message(http: HttpAttributes, context: &[(&str, &str)]) -> CheckRequest {
     use tollgate_proto::authorization::attribute_context;
 
-    let request = attribute_context::Request { time: None, http: Some(http) };
+    let request = message!(attribute_context::Request { time: None, http: Some(http) });
     let context = context.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    let attributes = AttributeContext {
+    let attributes = message!(AttributeContext {
         request: Some(request),
-        context_extensions: context.collect(),
-        ..AttributeContext::default()
-    };
-    CheckRequest { attributes: Some(attributes) }
+        context_extensions: context.collect()
+    });
+    message!(CheckRequest { attributes: Some(attributes) })
 }
 
 #[test]
 fn malformed_message_gives_reason_code() {
     assert_eq!(parse(&CheckRequest::default()).unwrap_err().name(), "no_attributes");
-    let empty = CheckRequest { attributes: Some(AttributeContext::default()) };
+    let empty = message!(CheckRequest { attributes: Some(AttributeContext::default()) });
     assert_eq!(parse(&empty).unwrap_err().name(), "no_http_request");
     let headers = [("X-User-Id".to_owned(), "x".to_owned())].into();
-    let http = HttpAttributes { headers, ..HttpAttributes::default() };
+    let http = message!(HttpAttributes { headers });
     assert_eq!(parse(&message(http, &[])).unwrap_err().name(), "header_name");
 }
 
 #[test]
 fn headers_are_read_in_either_form() {
     let headers = [("a".to_owned(), "b".to_owned())].into();
-    let merged =
-        message(HttpAttributes { headers, ..HttpAttributes::default() }, &[(ROUTE_KEY, "r")]);
+    let merged = message(message!(HttpAttributes { headers }), &[(ROUTE_KEY, "r")]);
     let read = parse(&merged).unwrap();
     assert_eq!(read.headers.all("a").collect::<Vec<_>>(), [b"b"]);
     assert_eq!(read.context, [(ROUTE_KEY, "r")]);
-    let raw = HeaderValue { key: "a".into(), raw_value: vec![0xff], ..HeaderValue::default() };
-    let map = tollgate_proto::authorization::HeaderMap { headers: vec![raw] };
-    let http = HttpAttributes { header_map: Some(map), ..HttpAttributes::default() };
+    let raw = message!(HeaderValue { key: "a".into(), raw_value: vec![0xff] });
+    let map = message!(tollgate_proto::authorization::HeaderMap { headers: vec![raw] });
+    let http = message!(HttpAttributes { header_map: Some(map) });
     let raw = message(http, &[]);
     assert_eq!(parse(&raw).unwrap().headers.all("a").collect::<Vec<_>>(), [[0xff]]);
 }

@@ -47,7 +47,7 @@ pub(super) struct LimitResult<'a> {
     /// The counter that mattered most.
     pub(super) tightest: Option<Tightest>,
     /// The limits that the client must obey.
-    pub(super) states: SmallVec<[LimitState<'a>; 3]>,
+    pub(super) states: SmallVec<LimitState<'a>, 3>,
     /// All limits that counted, if the caller gets them.
     pub(super) statuses: Vec<v1::LimitStatus>,
     /// The [marks](super::counted) of the limits that counted the request.

@@ -13,7 +13,7 @@ use crate::holds::Ticket;
 
 /// The limits that apply to one request, with its values for their keys.
 pub(super) struct MatchedLimits<'a> {
-    pub(super) applied: SmallVec<[AppliedLimit<'a>; 4]>,
+    pub(super) applied: SmallVec<AppliedLimit<'a>, 4>,
     /// One bit for each of them that the request holds until it ends.
     pub(super) held: u32,
     /// One bit for each of them whose excess goes to the next.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use tollgate_admin_api::role::PermissionSet;
 use tollgate_proto::v1::Verdict;

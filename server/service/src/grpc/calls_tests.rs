@@ -11,6 +11,7 @@ use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_proto::authorization::CheckResponse;
+use tollgate_proto::message;
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 use tollgate_proto::v1::CheckStreamRequest;
@@ -45,9 +46,10 @@ async fn client(delay: Duration, bounds: Http2Bounds, budget: MemoryBudget, wind
 }
 
 fn request() -> [Bytes; 1] {
-    let entries = vec![Entry { key: "limit".into(), value: "one".into() }];
-    let descriptors = vec![RateLimitDescriptor { entries, ..Default::default() }];
-    let request = RateLimitRequest { domain: "tollgate".into(), descriptors, hits_addend: 0 };
+    let entries = vec![message!(Entry { key: "limit".into(), value: "one".into() })];
+    let descriptors = vec![message!(RateLimitDescriptor { entries })];
+    let request =
+        message!(RateLimitRequest { domain: "tollgate".into(), descriptors, hits_addend: 0 });
     [fixture::frame(&request.encode_to_vec())]
 }
 

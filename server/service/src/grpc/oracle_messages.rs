@@ -9,8 +9,9 @@ use tollgate_proto::authorization::{
     self as authz, Address, AddressOf, AttributeContext, HeaderMap, HeaderValue, HttpAttributes,
     Peer, SocketAddress,
 };
+use tollgate_proto::message;
 use tollgate_proto::rls::rate_limit_descriptor::{Entry, RateLimitOverride};
-use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, UInt64Value};
+use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, UInt32Value, UInt64Value};
 use tollgate_proto::v1::{self, subject::Kind};
 
 /// The configuration that the messages refer to.
@@ -57,24 +58,30 @@ fn count() -> impl Strategy<Value = usize> {
 
 pub(super) fn rate_limit() -> impl Strategy<Value = Vec<u8>> {
     let limit = (0..5_u32, 0..9, weighted(0.3, select(&[0, 1, 5, 60, 400, u32::MAX][..])));
-    let limit = limit.prop_map(|(requests_per_unit, unit, unit_multiplier)| RateLimitOverride {
-        requests_per_unit,
-        unit,
-        unit_multiplier,
+    let limit = limit.prop_map(|(requests_per_unit, unit, unit_multiplier)| {
+        message!(RateLimitOverride {
+            requests_per_unit,
+            unit,
+            unit_multiplier: unit_multiplier.map(|value| message!(UInt32Value { value })),
+        })
     });
     let descriptor =
         (entries(), weighted(0.2, limit), weighted(0.2, hits()), prop::bool::weighted(0.1));
-    let descriptor =
-        descriptor.prop_map(|(entries, limit, hits, is_negative_hits)| RateLimitDescriptor {
-            entries: entries.into_iter().map(|(key, value)| Entry { key, value }).collect(),
+    let descriptor = descriptor.prop_map(|(entries, limit, hits, is_negative_hits)| {
+        message!(RateLimitDescriptor {
+            entries: entries
+                .into_iter()
+                .map(|(key, value)| message!(Entry { key, value }))
+                .collect(),
             limit,
-            hits_addend: hits.map(|value| UInt64Value { value }),
+            hits_addend: hits.map(|value| message!(UInt64Value { value })),
             is_negative_hits,
-        });
+        })
+    });
     let descriptors = (vec(descriptor, 12), count()).prop_map(|(all, count)| all[..count].to_vec());
     (text(&["tollgate", "tollgate", "other"]), descriptors, 0..3_u32).prop_map(
         |(domain, descriptors, hits_addend)| {
-            RateLimitRequest { domain, descriptors, hits_addend }.encode_to_vec()
+            message!(RateLimitRequest { domain, descriptors, hits_addend }).encode_to_vec()
         },
     )
 }
@@ -87,31 +94,27 @@ pub(super) fn authorization() -> impl Strategy<Value = Vec<u8>> {
         (text(&["GET", "POST"]), text(&["/open/a?b", "/mesh/a", "/keys/a", "/", "/open/../a"]));
     let http = (target, text(&["a.example"]), headers).prop_map(
         |((method, path), host, (lines, is_raw))| {
-            let mut http =
-                HttpAttributes { method, path, host, id: "7".into(), ..Default::default() };
+            let mut http = message!(HttpAttributes { method, path, host, id: "7".into() });
             if is_raw {
-                let raw = |(key, value): (_, String)| HeaderValue {
-                    key,
-                    raw_value: value.into(),
-                    ..Default::default()
+                let raw = |(key, value): (_, String)| {
+                    message!(HeaderValue { key, raw_value: value.into() })
                 };
-                http.header_map = Some(HeaderMap { headers: lines.into_iter().map(raw).collect() });
+                http.header_map =
+                    Some(message!(HeaderMap { headers: lines.into_iter().map(raw).collect() }));
             } else {
                 http.headers = lines.into_iter().collect();
             }
-            authz::Request { time: Some(Default::default()), http: Some(http) }
+            message!(authz::Request { time: Some(Default::default()), http: Some(http) })
         },
     );
     let peer = || {
         (text(&["10.0.0.1", "::1"]), text(&["spiffe://prod/a", "spiffe://test/a"])).prop_map(
             |(address, principal)| {
-                let socket =
-                    Address::SocketAddress(SocketAddress { address, ..Default::default() });
-                Peer {
-                    address: Some(AddressOf { address: Some(socket) }),
-                    principal,
-                    ..Default::default()
-                }
+                let socket = Address::SocketAddress(message!(SocketAddress { address }));
+                message!(Peer {
+                    address: Some(message!(AddressOf { address: Some(socket) })),
+                    principal
+                })
             },
         )
     };
@@ -120,14 +123,9 @@ pub(super) fn authorization() -> impl Strategy<Value = Vec<u8>> {
     (weighted(0.9, peer()), peer(), weighted(0.95, http), context).prop_map(
         |(source, destination, request, context_extensions)| {
             let destination = Some(destination);
-            let attributes = AttributeContext {
-                source,
-                destination,
-                request,
-                context_extensions,
-                ..Default::default()
-            };
-            authz::CheckRequest { attributes: Some(attributes) }.encode_to_vec()
+            let attributes =
+                message!(AttributeContext { source, destination, request, context_extensions });
+            message!(authz::CheckRequest { attributes: Some(attributes) }).encode_to_vec()
         },
     )
 }

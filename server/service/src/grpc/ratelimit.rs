@@ -10,6 +10,7 @@ use tollgate_core::descriptor::{Descriptor, Override, Request};
 use tollgate_core::plan::Plan;
 use tollgate_proto::Encoder;
 use tollgate_proto::ratelimit::{self, RequestBounds, RequestView};
+use tollgate_proto::rls::rate_limit_service_server::RateLimitService;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
@@ -191,10 +192,12 @@ impl RateLimit {
         }
         Ok(response)
     }
+}
 
-    /// Answers a call that `tonic` has decoded.
-    pub(super) async fn should_rate_limit(
-        self: Arc<Self>,
+#[tonic::async_trait]
+impl RateLimitService for RateLimit {
+    async fn should_rate_limit(
+        &self,
         request: tonic::Request<RateLimitRequest>,
     ) -> Result<tonic::Response<RateLimitResponse>, Status> {
         time_slice::wait_if_large(request.get_ref().descriptors.len()).await;

@@ -80,12 +80,12 @@ fn object(object: &Struct) -> Json {
 
 fn json(value: &Value) -> Json {
     match &value.kind {
-        None | Some(Kind::NullValue(_)) => Json::Null,
         Some(Kind::BoolValue(value)) => (*value).into(),
         Some(Kind::NumberValue(value)) => (*value).into(),
         Some(Kind::StringValue(value)) => value.clone().into(),
         Some(Kind::ListValue(list)) => list.values.iter().map(json).collect(),
         Some(Kind::StructValue(inner)) => object(inner),
+        _ => Json::Null,
     }
 }
 

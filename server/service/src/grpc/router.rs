@@ -19,6 +19,7 @@ use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::edge::holds_server::HoldsServer;
+use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::authorization_server::AuthorizationServer as AuthorizeServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
@@ -28,10 +29,8 @@ use tollgate_telemetry::statistics::{CallTimer, Stopwatch};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::StdError;
-use tonic::server::Grpc;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::HealthService;
-use tonic_prost::ProstCodec;
 use tower::Service;
 
 use super::check_exchange::CheckExchange;
@@ -242,15 +241,9 @@ where
     Route::new(path, move |request| server.clone().call(request))
 }
 
-/// The generated server cannot serve this call, because its messages lack `unit_multiplier`.
 fn rate_limit_route(service: RateLimit, bytes_max: usize) -> Route {
-    let service = Arc::new(service);
-    Route::new(SHOULD_RATE_LIMIT, move |request| {
-        let service = Arc::clone(&service);
-        let method = tower::service_fn(move |call| Arc::clone(&service).should_rate_limit(call));
-        let mut grpc = Grpc::new(ProstCodec::default()).max_decoding_message_size(bytes_max);
-        Box::pin(async move { Ok(grpc.unary(method, request).await) })
-    })
+    let server = RateLimitServiceServer::new(service).max_decoding_message_size(bytes_max);
+    generated(SHOULD_RATE_LIMIT, server)
 }
 
 fn authorization_route(service: ExtAuthz, bytes_max: usize) -> Route {

@@ -16,6 +16,7 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::store;
 use tollgate_core::time::{Clock, ManualClock};
 use tollgate_proto::authorization::{self, AttributeContext, HttpAttributes, attribute_context};
+use tollgate_proto::message;
 use tollgate_proto::rls::rate_limit_descriptor::Entry;
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest};
 use tollgate_proto::v1::subject::Kind;
@@ -73,14 +74,14 @@ async fn unfinished_message_times_out() {
 async fn response_may_outlast_message_timeout() {
     let (fake, router) = node().await;
     fake.delay(Duration::from_secs(15));
-    let entry = |key: &str, value: &str| Entry { key: key.into(), value: value.into() };
+    let entry = |key: &str, value: &str| message!(Entry { key: key.into(), value: value.into() });
     let entries = vec![entry("limit", "one"), entry("user", "u")];
-    let descriptor = RateLimitDescriptor { entries, ..Default::default() };
-    let request = RateLimitRequest {
+    let descriptor = message!(RateLimitDescriptor { entries });
+    let request = message!(RateLimitRequest {
         domain: "tollgate".into(),
         descriptors: vec![descriptor],
         hits_addend: 1,
-    };
+    });
     fake.fail(LedgerError::NoLeader);
     assert_eq!(error_code(&router, SHOULD_RATE_LIMIT, message(&request)).await, Code::Unavailable);
     let values = [("user".to_owned(), "u".to_owned())].into();
@@ -100,16 +101,15 @@ async fn key_guesser_is_delayed_within_deadline() {
                 authorization: {api_keys: {wrong_keys_max: 1/d}}";
     testing::load(&decider, &sources, text);
     let router = router(decider, clock).await;
-    let http = HttpAttributes {
+    let http = message!(HttpAttributes {
         method: "GET".to_owned(),
         host: "a".to_owned(),
         path: "/".to_owned(),
-        headers: [("x-api-key".to_owned(), "guess".to_owned())].into(),
-        ..HttpAttributes::default()
-    };
-    let request = attribute_context::Request { time: None, http: Some(http) };
-    let attributes = AttributeContext { request: Some(request), ..AttributeContext::default() };
-    let guess = authorization::CheckRequest { attributes: Some(attributes) };
+        headers: [("x-api-key".to_owned(), "guess".to_owned())].into()
+    });
+    let request = message!(attribute_context::Request { time: None, http: Some(http) });
+    let attributes = message!(AttributeContext { request: Some(request) });
+    let guess = message!(authorization::CheckRequest { attributes: Some(attributes) });
     // The first one is free.
     for (timeout, late) in [("20S", 0), ("20S", 1_000), ("400m", 100)] {
         let head = Request::post("/envoy.service.auth.v3.Authorization/Check")
@@ -141,10 +141,10 @@ async fn exchange_answers_like_single_calls_and_declines_the_rest() {
         http_body_util::BodyExt::collect(response.into_body()).await.unwrap().to_bytes()
     };
     let check = |path: String| {
-        let http = HttpAttributes { method: "GET".to_owned(), path, ..HttpAttributes::default() };
-        let request = Some(attribute_context::Request { time: None, http: Some(http) });
-        let attributes = Some(AttributeContext { request, ..AttributeContext::default() });
-        authorization::CheckRequest { attributes }.encode_to_vec()
+        let http = message!(HttpAttributes { method: "GET".to_owned(), path });
+        let request = Some(message!(attribute_context::Request { time: None, http: Some(http) }));
+        let attributes = Some(message!(AttributeContext { request }));
+        message!(authorization::CheckRequest { attributes }).encode_to_vec()
     };
     let frame = |id, message| fixture::frame(&Check { id, message }.encode_to_vec());
     let (valid, large) = (check("/".to_owned()), check("/".repeat(2_000)));

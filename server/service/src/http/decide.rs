@@ -119,7 +119,7 @@ impl DecideHttp {
             let status = match response.overall_code() {
                 Code::Ok => StatusCode::OK,
                 Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
-                Code::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
+                _ => StatusCode::INTERNAL_SERVER_ERROR,
             };
             let body = json::write_response(&response)
                 .map_err(|error| CallError::Malformed(error.to_string()))?;

@@ -40,7 +40,7 @@ impl LocalLedger {
 
     /// Locks the shards of all keys in index order, to avoid deadlock.
     pub(super) fn lock_all(&self, keys: impl Iterator<Item = Key>) -> LockedShards<'_> {
-        let mut indexes: SmallVec<[_; KEYS_USUAL]> = keys.map(|key| self.index(key)).collect();
+        let mut indexes: SmallVec<_, KEYS_USUAL> = keys.map(|key| self.index(key)).collect();
         indexes.sort_unstable();
         indexes.dedup();
         let lock = |at: usize| self.shards.get(at).map(|shard| (at, shard.lock()));
@@ -105,7 +105,7 @@ impl Drop for Transaction<'_> {
 /// Shards that are locked together, by number.
 pub(super) struct LockedShards<'a> {
     ledger: &'a LocalLedger,
-    shards: SmallVec<[(usize, MutexGuard<'a, Shard>); KEYS_USUAL]>,
+    shards: SmallVec<(usize, MutexGuard<'a, Shard>), KEYS_USUAL>,
     /// Written with the shards' changes, so that a crash keeps both or neither.
     pub(super) records: Vec<u8>,
 }

@@ -182,7 +182,7 @@ impl Activity {
         let Some(recording) = self.0.get() else { return };
         recording.first_denials.clear();
         let less = |ticks: u64| ticks.checked_sub(1);
-        let _ = recording.focus.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let _ = recording.focus.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
         let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let decisions = recording.apis.each_ref().map(|api| api.decisions.each_ref().map(load));
         let calls = Box::new(Api::ALL.map(|api| call_totals(statistics, api)));

@@ -12,6 +12,7 @@ use tollgate_proto::ext_proc::wire::processing_response::Response;
 use tollgate_proto::ext_proc::wire::{
     HttpBody, HttpHeaders, ProcessingRequest, ProcessingResponse, ProtocolConfiguration,
 };
+use tollgate_proto::message;
 use tollgate_tests::memory_usage::anonymous_bytes;
 use tollgate_tests::tollgate::Tollgate;
 use tonic::Streaming;
@@ -25,22 +26,17 @@ const STREAMS_OF_CONNECTION: u64 = 250;
 const STREAM_BYTES_MAX: u64 = 32 << 10;
 
 fn headers(lines: &[(&str, &str)]) -> HttpHeaders {
-    let line = |(key, value): &(&str, &str)| HeaderValue {
-        key: (*key).to_owned(),
-        raw_value: value.as_bytes().to_vec(),
-        ..HeaderValue::default()
+    let line = |(key, value): &(&str, &str)| {
+        message!(HeaderValue { key: (*key).to_owned(), raw_value: value.as_bytes().to_vec() })
     };
-    let headers = Some(HeaderMap { headers: lines.iter().map(line).collect() });
-    HttpHeaders { headers, ..HttpHeaders::default() }
+    let headers = Some(message!(HeaderMap { headers: lines.iter().map(line).collect() }));
+    message!(HttpHeaders { headers })
 }
 
 /// A chat request with a prompt of 40 KB, and its response up to the first event.
 fn messages() -> Vec<ProcessingRequest> {
-    let body = |body: String, end_of_stream| HttpBody {
-        body: body.into(),
-        end_of_stream,
-        ..HttpBody::default()
-    };
+    let body =
+        |body: String, end_of_stream| message!(HttpBody { body: body.into(), end_of_stream });
     let prompt = format!(r#"{{"stream":true,"prompt":"{}"}}"#, "word".repeat(10_000));
     let request = [(":method", "POST"), (":path", "/chat"), (":authority", "a")];
     let response = [(":status", "200"), ("content-type", "text/event-stream")];
@@ -51,16 +47,15 @@ fn messages() -> Vec<ProcessingRequest> {
             Request::ResponseHeaders(headers(&response)),
             Request::ResponseBody(body(DELTA.to_owned(), false)),
         ]
-        .map(|it| ProcessingRequest { request: Some(it), ..ProcessingRequest::default() }),
+        .map(|it| message!(ProcessingRequest { request: Some(it) })),
     );
-    let address = Value { kind: Some(ValueKind::StringValue("192.0.2.1:1".to_owned())) };
+    let address = message!(Value { kind: Some(ValueKind::StringValue("192.0.2.1:1".to_owned())) });
     let fields = HashMap::from([("source.address".to_owned(), address)]);
-    all[0].attributes.insert("envoy.filters.http.ext_proc".to_owned(), Struct { fields });
-    all[0].protocol_config = Some(ProtocolConfiguration {
+    all[0].attributes.insert("envoy.filters.http.ext_proc".to_owned(), message!(Struct { fields }));
+    all[0].protocol_config = Some(message!(ProtocolConfiguration {
         request_body_mode: BodySendMode::Buffered.into(),
-        response_body_mode: BodySendMode::Streamed.into(),
-        ..ProtocolConfiguration::default()
-    });
+        response_body_mode: BodySendMode::Streamed.into()
+    }));
     all
 }
 

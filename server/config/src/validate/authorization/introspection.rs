@@ -61,7 +61,7 @@ pub(super) fn validate(
     let (tls, tls_fingerprint) = load_roots(field, &raw.ca, inputs)?;
     let endpoint = EndpointSettings {
         issuer: raw.issuer.as_str().into(),
-        url: Some(url?).filter(|_| !raw.url.is_empty()),
+        url: (!raw.url.is_empty()).then_some(url?),
         client_id: raw.client.id.as_str().into(),
         client_secret: ClientSecret(secret.unwrap_or_default().into()),
         auth: match raw.client.auth_method {
