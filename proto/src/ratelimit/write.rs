@@ -60,7 +60,6 @@ fn status(status: &Status<'_>, reads_multiplier: &dyn Fn() -> bool) -> Descripto
         current_limit: status.current.as_ref().map(|current| limit(current, reads_multiplier)),
         limit_remaining: saturate(status.remaining),
         duration_until_reset: status.current.as_ref().map(|at| whole_seconds(at.reset_after)),
-        quota: None,
     })
 }
 
