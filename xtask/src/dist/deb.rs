@@ -83,7 +83,11 @@ fn library_dependencies(payload: &Payload, scratch: &Path) -> Result<String> {
     // dpkg-shlibdeps runs only inside a source package.
     let source = Staging::new(scratch.join("shlibdeps"));
     source.write("debian/control", "Source: tollgate\n")?;
-    let output = process::output(source.command("dpkg-shlibdeps").arg("-O").arg(&payload.binary))?;
+    // Debian's libraries come first: the loader may prefer a compiler's own, which no package has.
+    let triplet = process::output(source.command("dpkg-architecture").arg("-qDEB_HOST_MULTIARCH"))?;
+    let mut shlibdeps = source.command("dpkg-shlibdeps");
+    shlibdeps.arg(format!("-l/lib/{}", triplet.trim())).arg("-O").arg(&payload.binary);
+    let output = process::output(&mut shlibdeps)?;
     let list = output.lines().find_map(|line| line.strip_prefix("shlibs:Depends="));
     Ok(list.map(|list| format!(", {list}")).unwrap_or_default())
 }

@@ -50,8 +50,8 @@ pub(super) fn build(payload: &Payload, scratch: &Path) -> Result<String> {
     let rootfs = Staging::new(image.root.join("rootfs"));
     payload.install_binary(&Staging::new(rootfs.root.join("usr")))?;
     let libraries = process::output(rootfs.command("ldd").arg(&payload.binary))?;
-    for library in libraries.split_whitespace().filter(|word| word.starts_with('/')) {
-        rootfs.copy_executable(Path::new(library), library)?;
+    for (library, place) in library_places(&libraries)? {
+        rootfs.copy_executable(Path::new(library), &place)?;
     }
     for file in HOST_FILES {
         rootfs.copy(Path::new(file), file)?;
@@ -65,6 +65,23 @@ pub(super) fn build(payload: &Payload, scratch: &Path) -> Result<String> {
     image.write("Dockerfile", standalone_dockerfile(&dockerfile)?)?;
     image.normalize(payload.timestamp)?;
     Ok(NAME.into())
+}
+
+/// Each library in the output of `ldd`, with its path in the image. The image has no `ld.so.cache`,
+/// so all but the loader go beside the C library, where the loader looks by default.
+fn library_places(ldd: &str) -> Result<Vec<(&str, String)>> {
+    let found = ldd.lines().filter_map(|line| {
+        let path = line.split_whitespace().find(|word| word.starts_with('/'))?;
+        let name = line.split_once(" => ").map(|(name, _)| name.trim());
+        Some((path, name.filter(|name| !name.starts_with('/'))))
+    });
+    let found: Vec<_> = found.collect();
+    let dir = found.iter().find_map(|(path, _)| path.strip_suffix("libc.so.6"));
+    let place = |(path, name): (_, Option<&str>)| match name {
+        Some(name) => Ok((path, format!("{}{name}", dir.context("ldd lists no libc.so.6")?))),
+        None => Ok((path, str::to_owned(path))),
+    };
+    found.iter().copied().map(place).collect()
 }
 
 /// The last stage, changed to copy from the build context instead of the build stage's `/image`.
@@ -107,5 +124,18 @@ mod tests {
         for copy in ["COPY LICENSE /", "COPY --from=build /src/LICENSE /"] {
             assert!(standalone_dockerfile(&format!("\nFROM scratch\n{copy}\n")).is_err(), "{copy}");
         }
+    }
+
+    #[test]
+    fn compilers_own_library_goes_beside_libc() {
+        let ldd = "\tlinux-vdso.so.1 (0x1)\n\tlibgcc_s.so.1 => /gcc/libgcc_s.so.1 (0x2)\n\
+            \tlibc.so.6 => /lib/libc.so.6 (0x3)\n\t/lib64/ld.so.2 (0x4)\n";
+        let expected = [
+            ("/gcc/libgcc_s.so.1", "/lib/libgcc_s.so.1"),
+            ("/lib/libc.so.6", "/lib/libc.so.6"),
+            ("/lib64/ld.so.2", "/lib64/ld.so.2"),
+        ];
+        let expected = expected.map(|(from, to)| (from, to.to_owned()));
+        assert_eq!(super::library_places(ldd).unwrap(), expected);
     }
 }

@@ -61,7 +61,10 @@ impl Root {
 
     /// Copies a binary's shared libraries from the host, in place of a base system.
     pub(crate) fn add_libraries(&self, binary: &str) -> Result<()> {
-        let output = run(Command::new("ldd").arg(self.path(binary)))?;
+        // The host's loader may prefer a compiler's own libraries, which a base system lacks.
+        let system = format!("/lib/{}-linux-gnu", std::env::consts::ARCH);
+        let output =
+            run(Command::new("ldd").arg(self.path(binary)).env("LD_LIBRARY_PATH", system))?;
         for library in output.split_whitespace().filter(|word| word.starts_with('/')) {
             run(Command::new("install").args(["-D", library]).arg(self.path(library)))?;
         }
