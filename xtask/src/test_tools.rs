@@ -159,9 +159,10 @@ pub(crate) fn go_settings() -> [Variable; 3] {
 /// The folder that has the programs of a Go package.
 fn go_install(dir: &Path, package: &str) -> Result<PathBuf> {
     setup::install_once(&dir.join("installed.txt"), &[package], || {
-        process::run(
-            Command::new("go").args(["install", package]).env("GOBIN", dir).envs(go_settings()),
-        )
+        let mut go = Command::new("go");
+        // The older Caddy panics at start with the `encoding/json` of Go 1.27.
+        go.envs(go_settings()).env("GOEXPERIMENT", "nojsonv2");
+        process::run(go.args(["install", package]).env("GOBIN", dir))
     })?;
     Ok(dir.to_owned())
 }
