@@ -191,7 +191,10 @@ test("an echoed header opens neither an upgrade nor HTTP/2", async (t) => {
   });
   await once(second.listen(0, "127.0.0.1"), "listening");
   const session = http2.connect(`http://127.0.0.1:${second.address().port}`);
-  t.after(() => once(second.close(), "close", session.close()));
+  t.after(() => {
+    session.close();
+    return second[Symbol.asyncDispose]();
+  });
   await once(session.request({ ...headers, ":path": "/v1/a" }).resume(), "end");
   assert.deepEqual(others(), ["/v1/a", "/v1/a", "*", "/v1/a"]);
 });
