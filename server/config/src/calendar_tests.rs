@@ -12,7 +12,10 @@ const ORACLE: &str = include_str!("calendar_oracle.py");
 #[test]
 fn windows_agree_with_zoneinfo() {
     let python = std::env::var_os("TOLLGATE_PYTHON").unwrap_or_else(|| "python3".into());
-    let output = Command::new(python).args(["-c", ORACLE]).output().unwrap();
+    // Both sides must read the same zone data, and some builds of Python bring their own.
+    let zones = std::env::var_os("TZDIR").unwrap_or_else(|| "/usr/share/zoneinfo".into());
+    let output = Command::new(python).args(["-c", ORACLE]).env("PYTHONTZPATH", zones).output();
+    let output = output.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let cases = String::from_utf8(output.stdout).unwrap();
     if cases.is_empty() {
