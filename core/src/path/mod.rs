@@ -177,9 +177,10 @@ pub fn normalize(target: &str, tolerated: PathOptions) -> Result<NormalizedPath<
     Ok(NormalizedPath { path, query, segments_changed, matched, tolerated })
 }
 
-/// Finds dot segments that appear if a server cuts at `;` or decodes `%2F` and `%5C`. They are
-/// never tolerated.
+/// Finds dot segments that appear if a server cuts at `;` or decodes `%2F`, `%3B` and `%5C`. They
+/// are never tolerated.
 fn find_hidden_dots(path: &str) -> Option<PathError> {
+    let path = if path.contains("%3B") { path.replace("%3B", ";").into() } else { Cow::from(path) };
     let is_dots = |text: &str| matches!(text, "." | "..");
     let hides = |text: &str| is_dots(text.split(';').next().unwrap_or_default());
     let mut segments = path.split('/').filter(|segment| !is_dots(segment));

@@ -127,6 +127,8 @@ fn hidden_dot_segments_are_always_refused() {
     for (target, reason) in [
         ("/pub/..;/admin", "semicolon"),
         ("/pub/..;a=b/admin", "semicolon"),
+        ("/pub/..%3Ba=b/admin", "semicolon"),
+        ("/pub/%2e%3b/admin", "semicolon"),
         ("/pub/%2e%2E;/admin", "semicolon"),
         ("/pub/..%2Fadmin", "encoded_slash"),
         ("/pub/..%5cadmin", "encoded_slash"),
