@@ -10,7 +10,8 @@ use super::tree::Tree;
 const CARGO_CONFIG: &str = ".cargo/config.toml";
 
 /// The starts of the settings allowed there, without whitespace. The installed binary needs none.
-const SETTINGS: [&str; 3] = [
+const SETTINGS: [&str; 4] = [
+    r#"rustflags=["--cfg","tokio_unstable"]"#,
     r#"rustflags=["--cfg","tokio_unstable","-Crelro-level=partial"]"#,
     "MALLOC_CONF=",
     "CFLAGS=\"-DZSTD_EXCLUDE_",
