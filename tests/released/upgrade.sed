@@ -1,0 +1,6 @@
+# The changelog's upgrade steps for the configurations of the recorded data, as a user takes them.
+
+# 0.2.0: renamed keys.
+s/drain_notice:/shutdown_delay:/
+s/{decide:/{grpc:/
+s/ require:/ auth:/
