@@ -1,16 +1,12 @@
-//! Earlier versions: their binaries, and what users of each rely on.
+//! The last release, which is this build's one predecessor, and the recorded data of all releases.
 //!
-//! `TOLLGATE_RELEASED` names a folder that has one for each version. `tests/released/README.md`
-//! says what its files promise, and none of them is ever changed.
-//!
-//! This build counts as a version too. A check that cannot handle its files thus fails with the
-//! change that causes it, and not after the next release.
+//! The repository has the small files of each release, and `tests/released/README.md` says what they
+//! promise. The predecessor's binary and its large files are in the folder `TOLLGATE_RELEASED`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, ensure};
-use serde_json::Value;
+use anyhow::{Context as _, bail, ensure};
 use tempfile::TempDir;
 
 use crate::binary;
@@ -18,59 +14,94 @@ use crate::binary;
 /// The variable that names the folder.
 const DIR_VARIABLE: &str = "TOLLGATE_RELEASED";
 
-/// An earlier version, or this build.
+/// Only the predecessor's fixtures have this file.
+pub const LEVEL_FILE: &str = "feature-level.txt";
+
+/// The predecessor, or this build.
 #[derive(Debug)]
 pub struct Version {
     /// The name of the version's directory.
     pub name: String,
-    dir: PathBuf,
+    /// Has the lists and the client program.
+    fixtures: PathBuf,
+    /// Has the binary, and the reference files of its commit.
+    built: PathBuf,
     /// Holds the files of this build.
     _generated: Option<TempDir>,
 }
 
-/// All released versions, and then this build with the files that its release would have.
-///
-/// # Errors
-/// As of [`releases`], or when the binary under test fails.
-pub fn versions() -> anyhow::Result<Vec<Version>> {
-    let mut versions = releases()?;
-    versions.push(this_build()?);
-    Ok(versions)
+/// The repository's folder of fixtures.
+#[must_use]
+pub fn fixtures() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
 }
 
-/// All released versions, sorted by name and not by age. Only these bring their own scripts.
+/// The commit of each release, which names its directory in [`fixtures`].
 ///
 /// # Errors
-/// When the variable names no folder that has one.
-pub fn releases() -> anyhow::Result<Vec<Version>> {
-    let dir = std::env::var_os(DIR_VARIABLE).map(PathBuf::from);
-    let dir = dir.with_context(|| {
-        format!("{DIR_VARIABLE} names no folder: run `cargo xtask released`, which sets it")
-    })?;
-    let mut versions = Vec::new();
-    for entry in fs::read_dir(&dir).with_context(|| dir.display().to_string())? {
+/// When that folder cannot be read.
+pub fn commits() -> anyhow::Result<Vec<String>> {
+    let mut commits = Vec::new();
+    for entry in fs::read_dir(fixtures())? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            versions.push(Version { name, dir: entry.path(), _generated: None });
+            commits.push(entry.file_name().to_string_lossy().into_owned());
         }
     }
-    ensure!(!versions.is_empty(), "{} has no version", dir.display());
-    versions.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(versions)
+    commits.sort();
+    Ok(commits)
+}
+
+/// The last release.
+///
+/// # Errors
+/// When the variable names no folder that has its binary.
+pub fn predecessor() -> anyhow::Result<Version> {
+    let mut commits = commits()?;
+    commits.retain(|commit| fixtures().join(commit).join(LEVEL_FILE).exists());
+    let [name] = commits.as_slice() else {
+        bail!(
+            "{commits:?} in tests/released have a {LEVEL_FILE}; keep it in the last release only"
+        );
+    };
+    let dir = std::env::var_os(DIR_VARIABLE).with_context(|| {
+        format!("{DIR_VARIABLE} names no folder: run `cargo xtask released`, which sets it")
+    })?;
+    let version = Version {
+        name: name.clone(),
+        fixtures: fixtures().join(name),
+        built: Path::new(&dir).join(name),
+        _generated: None,
+    };
+    ensure!(
+        version.binary().exists(),
+        "{} is missing; put the binary of {name} there, or set {DIR_VARIABLE} to another folder",
+        version.binary().display()
+    );
+    Ok(version)
+}
+
+/// The predecessor, and then this build with the files that its release would have. A check that
+/// cannot handle those thus fails with the change that causes it, and not after the next release.
+///
+/// # Errors
+/// As of [`predecessor`], or when the binary under test fails.
+pub fn versions() -> anyhow::Result<[Version; 2]> {
+    Ok([predecessor()?, this_build()?])
 }
 
 impl Version {
     /// The path of the version's binary.
     #[must_use]
     pub fn binary(&self) -> PathBuf {
-        self.file("tollgate")
+        self.built.join("tollgate")
     }
 
-    /// The file of this name.
+    /// The file of this name. The repository's copy comes first, because it takes upgrade steps.
     #[must_use]
-    pub fn file(&self, name: impl AsRef<Path>) -> PathBuf {
-        self.dir.join(name)
+    pub fn file(&self, name: &str) -> PathBuf {
+        let fixture = self.fixtures.join(name);
+        if fixture.exists() { fixture } else { self.built.join(name) }
     }
 
     /// A file's content.
@@ -82,28 +113,29 @@ impl Version {
         fs::read_to_string(&file).with_context(|| file.display().to_string())
     }
 
-    /// The version's feature level, which tells what it can do.
+    /// The version's number, which heads its section of the changelog.
     ///
     /// # Errors
-    /// When its schema does not have it.
-    pub fn feature_level(&self) -> anyhow::Result<u64> {
-        let schema: Value = serde_json::from_str(&self.text("tollgate.schema.json")?)?;
-        let keys = &schema["properties"]["cluster"]["properties"];
-        let key = keys.get("max_feature_level").unwrap_or(&keys["feature_level_max"]);
-        key["maximum"].as_u64().context("the schema has no feature level")
+    /// When its binary does not print it.
+    pub fn number(&self) -> anyhow::Result<String> {
+        self.printed_after("tollgate ")
     }
 
-    /// Expects that nothing that this file promises is broken.
+    /// The version's highest feature level.
     ///
     /// # Errors
-    /// With each place where something is missing.
-    pub fn expect_compatible(&self, file: &str, broken: &[String]) -> anyhow::Result<()> {
-        let (name, count, places) = (&self.name, broken.len(), broken.join("\n  "));
-        ensure!(
-            broken.is_empty(),
-            "{name}: {file} promises what is gone, {count} times:\n  {places}"
-        );
-        Ok(())
+    /// When its binary does not print it.
+    pub fn feature_level(&self) -> anyhow::Result<u64> {
+        Ok(self.printed_after("feature level ")?.parse()?)
+    }
+
+    /// The word after `label` in the output of `tollgate version`.
+    fn printed_after(&self, label: &str) -> anyhow::Result<String> {
+        let output = binary::command_for(Some(&self.binary()))?.arg("version").output()?;
+        let printed = String::from_utf8(output.stdout)?;
+        let missing = || format!("`tollgate version` of {} lacks `{label}`: {printed}", self.name);
+        let (_, rest) = printed.split_once(label).with_context(missing)?;
+        Ok(rest.split_whitespace().next().with_context(missing)?.to_owned())
     }
 }
 
@@ -125,7 +157,8 @@ fn this_build() -> anyhow::Result<Version> {
         ensure!(!text.is_empty(), "the reference yields no {file}");
         fs::write(dir.join(file), text)?;
     }
-    Ok(Version { name: "this build".to_owned(), dir, _generated: Some(generated) })
+    let name = "this build".to_owned();
+    Ok(Version { name, fixtures: dir.clone(), built: dir, _generated: Some(generated) })
 }
 
 /// A line `COMMAND | FLAGS` for each section of the command reference.

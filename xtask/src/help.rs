@@ -27,9 +27,10 @@ Every day
                      Prometheus and other languages' clients, which it installs. Part of ci.
                      The filter clients:: selects the scenarios of Tollgate's own clients, and
                      clients::go one language; tests/clients/README.md has more.
-  released           what users of earlier versions rely on, checked against this build: their data,
-                     configuration, schema, command line, HTTP interfaces, metrics and client programs;
-                     and a cluster whose nodes are replaced under load. Part of ci.
+  released           checks this build against the data of every release, and against the last one's
+                     configuration, schema, command line, HTTP interfaces, metrics and client program.
+                     A change needs an upgrade step in CHANGELOG.md. Also upgrades and rolls back a
+                     cluster, an edge and an agent under load. Part of ci.
   collector          builds an OpenTelemetry Collector with Go into target/, and tests the OTLP
                      export against it. The first build takes about two minutes; not part of ci.
   llm [--record]     tests budgets with the openai and anthropic packages against llama.cpp, at the
@@ -135,8 +136,8 @@ Environment
                      an oauth2-proxy binary; else from PATH, else from conda-forge
   TOLLGATE_PEBBLE    a folder with pebble and pebble-challtestsrv; else built with Go
   TOLLGATE_VECTORS   a folder of recorded test vectors; tests that need it skip without it
-  TOLLGATE_RELEASED  a folder of earlier versions, for released; else ../shared/released, else
-                     they are built from their commits
+  TOLLGATE_RELEASED  a folder with the last release in COMMIT/, for released; else
+                     ../shared/released, else that release is built from its commit
   PROPTEST_RNG_SEED  the seed of the property tests; else 1
   Set for the tests: TOLLGATE_BIN (the built tollgate), TOLLGATE_ENVOY, TOLLGATE_PYTHON (one that
   has the tests' Python packages), TOLLGATE_VECTORS (absolute), TOLLGATE_SKIP_LOG (a file to

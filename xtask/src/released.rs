@@ -1,7 +1,7 @@
-//! `cargo xtask released`: what users of earlier versions rely on, checked against this build.
+//! `cargo xtask released`: what users of released versions rely on, checked against this build.
 //!
 //! The checks are tests of the suites, so that they have their harness: `tests/suites/released/`.
-//! They need a folder of earlier versions. Where there is none, it is built from the repository.
+//! They need a folder with the last release's binary. Where there is none, it is built from its commit.
 
 pub(crate) mod history;
 
@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail};
 use crate::workspace::Workspace;
 use crate::{process, programs, setup};
 
-/// Names the folder of earlier versions.
+/// Names the folder that has the last release, in a directory named after its commit.
 const VARIABLE: &str = "TOLLGATE_RELEASED";
 
 /// The default location, relative to the root.
@@ -39,7 +39,7 @@ pub(crate) fn run_ci(workspace: &Workspace, suites: &programs::Program) -> Resul
     };
     let mut tests = suites.command(workspace);
     // One after the other: a compiler beside them would take the time that a cluster under load
-    // needs.
+    // needs, and the recorded clusters share their ports.
     tests.args([TESTS, "--ignored", "--test-threads=1"]).env(VARIABLE, versions);
     process::run(&mut tests).context("a promise to users of an earlier version is broken")?;
     Ok(None)

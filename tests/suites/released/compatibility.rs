@@ -7,9 +7,14 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tollgate_tests::binary;
-use tollgate_tests::released::{Version, releases, versions};
+use tollgate_tests::fault_injector::FaultInjector;
+use tollgate_tests::released::{LEVEL_FILE, commits, fixtures, predecessor, versions};
 
+use super::upgrade_steps::{Break, UpgradeSteps, expect_steps};
 use crate::yaml;
+
+/// The level that older data must reach before its nodes are ready.
+const LEVEL_FLOOR: &str = "21";
 
 /// Sections that hold examples; the others show their defaults.
 const EXAMPLE_SECTIONS: [&str; 6] =
@@ -19,23 +24,58 @@ fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Runs one of a version's own checks against this build.
-fn expect_success(version: &Version, check: &mut Command) -> anyhow::Result<()> {
-    let output = check.output().with_context(|| format!("{check:?}"))?;
+/// Runs one of the fixtures' scripts.
+fn expect_success(script: &mut Command) -> anyhow::Result<()> {
+    let output = script.output().with_context(|| format!("{script:?}"))?;
     let printed = [output.stdout, output.stderr].concat();
-    let (status, printed) = (output.status, String::from_utf8_lossy(&printed));
-    ensure!(status.success(), "{}: {check:?} ended with {status}:\n{printed}", version.name);
+    let printed = String::from_utf8_lossy(&printed);
+    ensure!(output.status.success(), "{script:?} ended with {}:\n{printed}", output.status);
     Ok(())
 }
 
 #[test]
 #[ignore = "`cargo xtask released` runs it"]
 fn stored_data_opens_whole() -> anyhow::Result<()> {
-    for version in releases()? {
-        let tested = binary::command()?;
-        let mut verify = Command::new(version.file("verify-data"));
-        expect_success(&version, verify.arg(tested.get_program()))?;
+    let tested = binary::command()?;
+    for commit in commits()? {
+        let mut verify = Command::new(fixtures().join(commit).join("verify-data"));
+        expect_success(verify.arg(tested.get_program()))?;
     }
+    Ok(())
+}
+
+#[test]
+#[ignore = "`cargo xtask released` runs it"]
+fn old_data_opens_without_one_member() -> anyhow::Result<()> {
+    let tested = binary::command()?;
+    for commit in commits()? {
+        let tarball = fixtures().join(&commit).join(format!("data-{commit}.tar.gz"));
+        let mut verify = Command::new(fixtures().join("dead_member.py"));
+        expect_success(verify.arg(tested.get_program()).arg(tarball).arg(LEVEL_FLOOR))?;
+    }
+    Ok(())
+}
+
+/// Running requests, receipts and backlogs, also of a cluster that was held at level 21.
+#[test]
+#[ignore = "`cargo xtask released` runs it"]
+fn work_in_flight_ends_exactly_once() -> anyhow::Result<()> {
+    // The script sets its processes' clocks with the same library.
+    if FaultInjector::or_skip("work_in_flight_ends_exactly_once")?.is_none() {
+        return Ok(());
+    }
+    let mut verify = Command::new(fixtures().join("9c358e3/in_flight.py"));
+    expect_success(verify.arg(binary::command()?.get_program()))
+}
+
+/// `cargo xtask tidy` bounds this build's level by that file, and runs no binary.
+#[test]
+#[ignore = "`cargo xtask released` runs it"]
+fn recorded_level_is_the_predecessors() -> anyhow::Result<()> {
+    let version = predecessor()?;
+    let recorded: u64 = version.text(LEVEL_FILE)?.trim().parse()?;
+    let level = version.feature_level()?;
+    ensure!(recorded == level, "{LEVEL_FILE} has {recorded}, but {} has {level}", version.name);
     Ok(())
 }
 
@@ -44,78 +84,88 @@ fn stored_data_opens_whole() -> anyhow::Result<()> {
 fn old_client_program_still_passes() -> anyhow::Result<()> {
     // Kept, so that another run compiles only what has changed.
     let target = binary::profile_dir()?.join("../released");
-    for version in releases()? {
-        let tested = binary::command()?;
-        let mut run = Command::new(version.file("client/run"));
-        run.arg(tested.get_program()).arg(repository()).env("PROGRAM_TARGET", &target);
-        // Nobody debugs or edits this build.
-        run.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_INCREMENTAL", "0")]);
-        expect_success(&version, &mut run)?;
-    }
-    Ok(())
+    let mut run = Command::new(predecessor()?.file("client/run"));
+    run.arg(binary::command()?.get_program()).arg(repository()).env("PROGRAM_TARGET", &target);
+    // Nobody debugs or edits this build.
+    run.envs([("CARGO_PROFILE_DEV_DEBUG", "false"), ("CARGO_INCREMENTAL", "0")]);
+    expect_success(&mut run)
 }
 
 #[test]
 #[ignore = "`cargo xtask released` runs it"]
 fn old_configuration_keeps_its_meaning() -> anyhow::Result<()> {
     let defaults = fs::read_to_string(repository().join("docs/reference/config.example.yaml"))?;
-    let mut defaults = yaml::document(&defaults)?;
-    let reference = fs::read_to_string(repository().join("docs/reference/configuration.md"))?;
-    defaults["cluster"]["election_timeout"] = election_without_distance(&reference)?.into();
+    let defaults = yaml::document(&defaults)?;
     for version in versions()? {
         let file = "config.example.yaml";
-        let check = |binary: Option<&Path>| {
-            let mut check = binary::command_for(binary)?;
-            let output = check.args(["check", "-o", "json"]).arg(version.file(file)).output()?;
-            let printed: Value = serde_json::from_slice(&output.stdout)?;
-            anyhow::Ok(printed["files"][0].clone())
-        };
-        let (old, new) = (check(Some(&version.binary()))?, check(None)?);
-        let fields = ["ok", "kind", "domains", "limits", "issues"];
-        let differs = fields.iter().filter(|field| old[**field] != new[**field]);
-        let mut broken: Vec<_> = differs
-            .map(|field| format!("{field} was {}, is {}", old[*field], new[*field]))
-            .collect();
-        // Like the current example, it lists every key with its default.
+        let old = check(Some(&version.binary()), &version.file(file))?;
+        ensure!(old["ok"] == true, "{} refuses its own {file}: {old}", version.name);
+        let new = check(None, &version.file(file))?;
         let mut example = yaml::document(&version.text(file)?)?;
+        let mut breaks = changed_verdicts(&example, &old, &new);
+        // Like the current example, it lists every key with its default.
         let sections = example.as_object_mut().context("no sections")?;
         sections.retain(|name, _| !EXAMPLE_SECTIONS.contains(&name.as_str()));
-        // A corrected wrong result: the old default let requests skip a route's new authentication.
-        if let Some(default) = example.pointer_mut("/authorization/on_route_mismatch") {
-            *default = "reject".into();
-        }
-        broken.extend(changed_defaults("", &example, &defaults, &reference));
-        version.expect_compatible(file, &broken)?;
+        breaks.extend(changed_defaults("", &example, &defaults));
+        expect_steps(&version, file, &breaks)?;
     }
     Ok(())
 }
 
-/// The default election timeout on a fast network. The example cannot list it, because an explicit
-/// value does not grow with the round trip.
-fn election_without_distance(reference: &str) -> anyhow::Result<&str> {
-    let row = reference.lines().find_map(|line| line.strip_prefix("| `election_timeout` | "));
-    let (base, _) = row.and_then(|row| row.split_once(" plus ")).context("no election default")?;
-    Ok(base)
+/// What `tollgate check` says about a file.
+fn check(binary: Option<&Path>, file: &Path) -> anyhow::Result<Value> {
+    let output = binary::command_for(binary)?.args(["check", "-o", "json"]).arg(file).output()?;
+    let printed: Value = serde_json::from_slice(&output.stdout)?;
+    Ok(printed["files"][0].clone())
 }
 
-/// Every key whose default is another one, or is gone. A key or value may have a new name, if the
-/// reference lists the old one as its alias.
-fn changed_defaults(location: &str, old: &Value, new: &Value, reference: &str) -> Vec<String> {
-    let is_same =
-        |old: &str, new: &str| old == new || reference.contains(&format!("`{old}` = `{new}`"));
-    match (old, new) {
-        (Value::Object(old), Value::Object(new)) => {
-            let changed = old.iter().flat_map(|(name, value)| {
-                let new = new.iter().find(|(key, _)| is_same(name, key));
-                let new = new.map_or(&Value::Null, |(_, value)| value);
-                changed_defaults(&format!("{location}.{name}"), value, new, reference)
-            });
-            changed.collect()
-        }
-        (Value::String(old), Value::String(new)) if is_same(old, new) => Vec::new(),
-        (old, new) if old == new => Vec::new(),
-        _ => vec![format!("{location}: the default was {old}, is {new}")],
+/// The errors that a valid file has now, or else what has changed in its summary.
+fn changed_verdicts(example: &Value, old: &Value, new: &Value) -> Vec<Break> {
+    let mut breaks = Vec::new();
+    for issue in new["issues"].as_array().into_iter().flatten() {
+        let key = issue["path"].as_str().unwrap_or_default();
+        let pointer = format!("/{}", key.replace(['.', '['], "/").replace(']', ""));
+        let value = example.pointer(&pointer).unwrap_or(&Value::Null);
+        breaks.push(Break::of_value(key, value, issue["message"].to_string()));
     }
+    // A refused file has no summary.
+    if !breaks.is_empty() {
+        return breaks;
+    }
+    for field in ["ok", "kind", "domains", "limits"] {
+        if old[field] != new[field] {
+            let description = format!("{field} was {}, is {}", old[field], new[field]);
+            breaks.push(Break { names: Vec::new(), description });
+        }
+    }
+    breaks
+}
+
+/// Every key whose default is another one, or is gone.
+fn changed_defaults(key: &str, old: &Value, new: &Value) -> Vec<Break> {
+    let mut breaks = Vec::new();
+    if let (Value::Object(old), Value::Object(_)) = (old, new) {
+        for (name, value) in old {
+            let key = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
+            breaks.extend(changed_defaults(&key, value, &new[name]));
+        }
+    } else if old != new {
+        breaks.push(Break::of_value(key, old, format!("the default was {old}, is {new}")));
+    }
+    breaks
+}
+
+#[test]
+fn changed_default_needs_its_own_step() -> anyhow::Result<()> {
+    let old = yaml::document("node: {workers: 1, shutdown_delay: 5s, drain_timeout: 10s}")?;
+    let new = yaml::document("node: {workers: 2, shutdown_delay: 0s, drain_timeout: 10s}")?;
+    let changelog = "## 0.2.0\n### To upgrade\n1. Set `node.workers: 1`.\n## 0.1.4";
+    let steps = UpgradeSteps::parse(changelog, "0.1.4")?;
+    let mut breaks = changed_defaults("", &old, &new);
+    ensure!(breaks.len() == 2, "{breaks:?}");
+    breaks.retain(|broken| !steps.cover(broken));
+    ensure!(breaks.len() == 1 && breaks[0].names[0] == "node.shutdown_delay", "{breaks:?}");
+    Ok(())
 }
 
 #[test]
@@ -123,13 +173,15 @@ fn changed_defaults(location: &str, old: &Value, new: &Value, reference: &str) -
 fn every_command_and_flag_is_accepted() -> anyhow::Result<()> {
     for version in versions()? {
         let file = "command-line.txt";
-        let mut broken = Vec::new();
+        let mut breaks = Vec::new();
         for line in version.text(file)?.lines() {
             let (command, flags) = line.split_once(" | ").with_context(|| line.to_owned())?;
             let words: Vec<_> = command.split(' ').skip(1).collect();
             let help = binary::command()?.args(&words).arg("--help").output()?;
             if !help.status.success() {
-                broken.push(format!("`{command}`: {}", String::from_utf8_lossy(&help.stderr)));
+                let names = vec![command.to_owned(), words.join(" ")];
+                let description = String::from_utf8_lossy(&help.stderr).into_owned();
+                breaks.push(Break { names, description });
                 continue;
             }
             let help = String::from_utf8_lossy(&help.stdout);
@@ -138,11 +190,12 @@ fn every_command_and_flag_is_accepted() -> anyhow::Result<()> {
                 // The list has what the help had, also in examples of other commands.
                 let was_accepted = accepts_flag(Some(&version.binary()), &words, flag)?;
                 if was_accepted && !accepts_flag(None, &words, flag)? {
-                    broken.push(format!("`{command}` knows no {flag}"));
+                    let names = vec![flag.to_owned(), format!("{command} {flag}")];
+                    breaks.push(Break { names, description: format!("`{command}` refuses it") });
                 }
             }
         }
-        version.expect_compatible(file, &broken)?;
+        expect_steps(&version, file, &breaks)?;
     }
     Ok(())
 }
@@ -161,9 +214,13 @@ fn every_metric_has_its_name() -> anyhow::Result<()> {
     read_all(&repository().join("server"), &mut code)?;
     for version in versions()? {
         let file = "metrics.txt";
-        let names = version.text(file)?;
-        let gone = names.lines().filter(|name| !code.contains(&format!("\"{name}\"")));
-        version.expect_compatible(file, &gone.map(str::to_owned).collect::<Vec<_>>())?;
+        let mut breaks = Vec::new();
+        for name in version.text(file)?.lines() {
+            if !code.contains(&format!("\"{name}\"")) {
+                breaks.push(Break::of(name, "the metric is gone".to_owned()));
+            }
+        }
+        expect_steps(&version, file, &breaks)?;
     }
     Ok(())
 }

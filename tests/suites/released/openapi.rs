@@ -7,6 +7,7 @@ use tollgate_tests::released::versions;
 
 use super::responses::breaking_changes;
 use super::schema::newly_rejected;
+use super::upgrade_steps::{Break, expect_steps};
 use crate::yaml;
 
 /// The old and the current document, which their schemas refer to.
@@ -25,82 +26,77 @@ fn every_route_stays_backward_compatible() -> anyhow::Result<()> {
         let file = "openapi.yaml";
         let old = yaml::document(&version.text(file)?)?;
         let documents = Documents { old: &old, new: &new };
-        let mut broken = Vec::new();
+        let mut breaks = Vec::new();
         for (path, operations) in old["paths"].as_object().context("no paths")? {
             for (method, operation) in operations.as_object().context("no operations")? {
-                let location = format!("{} {path}", method.to_uppercase());
-                match new["paths"][path].get(method) {
-                    None => broken.push(format!("{location} is gone")),
-                    Some(current) => {
-                        documents.compare(&location, operation, current, &mut broken)?;
-                    }
+                let route = format!("{} {path}", method.to_uppercase());
+                let Some(current) = new["paths"][path].get(method) else {
+                    breaks.push(Break::of(&route, "the route is gone".to_owned()));
+                    continue;
+                };
+                let mut found = documents.compare_parameters(operation, current)?;
+                found.extend(documents.compare_bodies(&route, operation, current)?);
+                for Break { names, description } in found {
+                    breaks.push(Break { names, description: format!("{route}: {description}") });
                 }
             }
         }
-        version.expect_compatible(file, &broken)?;
+        expect_steps(&version, file, &breaks)?;
     }
     Ok(())
 }
 
 impl Documents<'_> {
-    fn compare(
-        self,
-        location: &str,
-        old: &Value,
-        new: &Value,
-        broken: &mut Vec<String>,
-    ) -> anyhow::Result<()> {
-        let Self { old: old_doc, new: new_doc } = self;
-        let mut check_input = |location: String, old: &Value, new: &Value| {
-            let refused = newly_rejected(old, old_doc, new, new_doc)?;
-            broken.extend(refused.into_iter().map(|reason| format!("{location}{reason}")));
-            anyhow::Ok(())
-        };
-        let parameters_of =
-            |operation: &Value| operation["parameters"].as_array().cloned().unwrap_or_default();
-        let (earlier, current) = (parameters_of(old), parameters_of(new));
+    fn compare_parameters(self, old: &Value, new: &Value) -> anyhow::Result<Vec<Break>> {
+        let earlier = old["parameters"].as_array().cloned().unwrap_or_default();
+        let current = new["parameters"].as_array().cloned().unwrap_or_default();
         let is_same = |a: &Value, b: &Value| a["name"] == b["name"] && a["in"] == b["in"];
-        let mut gone = Vec::new();
+        let mut breaks = Vec::new();
         for parameter in &earlier {
             let name = parameter["name"].as_str().unwrap_or_default();
             match current.iter().find(|one| is_same(one, parameter)) {
-                Some(one) => {
-                    check_input(
-                        format!("{location} {name}"),
-                        &parameter["schema"],
-                        &one["schema"],
-                    )?;
-                }
-                None => gone.push(format!("{location}: the parameter {name} is gone")),
-            }
-        }
-        for (kind, body) in old["requestBody"]["content"].as_object().into_iter().flatten() {
-            match new["requestBody"]["content"].get(kind) {
-                Some(one) => {
-                    check_input(format!("{location} {kind}"), &body["schema"], &one["schema"])?;
-                }
-                None => gone.push(format!("{location}: no {kind} is taken any more")),
+                Some(one) => breaks.extend(self.compare_input(name, parameter, one)?),
+                None => breaks.push(Break::of(name, "the parameter is gone".to_owned())),
             }
         }
         // Older callers omit parameters that are newly required.
-        let needed = current.iter().filter(|one| one["required"] == true);
-        let needed = needed
-            .filter(|one| !earlier.iter().any(|own| own["required"] == true && is_same(own, one)));
-        gone.extend(needed.map(|one| format!("{location}: {} has to be given now", one["name"])));
-        for (status, response) in old["responses"].as_object().into_iter().flatten() {
-            for (kind, body) in response["content"].as_object().into_iter().flatten() {
-                let location = format!("{location} {status} {kind}");
-                match new["responses"][status]["content"].get(kind) {
-                    Some(one) => {
-                        let problems =
-                            breaking_changes(&body["schema"], old_doc, &one["schema"], new_doc);
-                        gone.extend(problems.into_iter().map(|what| format!("{location}{what}")));
-                    }
-                    None => gone.push(format!("{location} is no answer any more")),
-                }
+        for parameter in &current {
+            let was_required =
+                earlier.iter().any(|own| own["required"] == true && is_same(own, parameter));
+            if parameter["required"] == true && !was_required {
+                let name = parameter["name"].as_str().unwrap_or_default();
+                breaks.push(Break::of(name, "the parameter is required now".to_owned()));
             }
         }
-        broken.extend(gone);
-        Ok(())
+        Ok(breaks)
+    }
+
+    fn compare_bodies(self, route: &str, old: &Value, new: &Value) -> anyhow::Result<Vec<Break>> {
+        let mut breaks = Vec::new();
+        for (kind, body) in old["requestBody"]["content"].as_object().into_iter().flatten() {
+            match new["requestBody"]["content"].get(kind) {
+                Some(one) => breaks.extend(self.compare_input("", body, one)?),
+                None => breaks.push(Break::of(route, format!("{kind} is refused"))),
+            }
+        }
+        for (status, response) in old["responses"].as_object().into_iter().flatten() {
+            for (kind, body) in response["content"].as_object().into_iter().flatten() {
+                let Some(one) = new["responses"][status]["content"].get(kind) else {
+                    breaks.push(Break::of(route, format!("the response {status} {kind} is gone")));
+                    continue;
+                };
+                breaks.extend(breaking_changes(
+                    &body["schema"],
+                    self.old,
+                    &one["schema"],
+                    self.new,
+                ));
+            }
+        }
+        Ok(breaks)
+    }
+
+    fn compare_input(self, name: &str, old: &Value, new: &Value) -> anyhow::Result<Vec<Break>> {
+        newly_rejected(name, &old["schema"], self.old, &new["schema"], self.new)
     }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::schema::{kinds, resolve_ref};
+use super::upgrade_steps::Break;
 
 /// Maximum nesting: some schemas are recursive.
 const DEPTH_MAX: usize = 12;
@@ -28,25 +29,38 @@ pub(super) fn breaking_changes(
     in_then: &Value,
     new: &Value,
     in_now: &Value,
-) -> Vec<String> {
+) -> Vec<Break> {
     let (mut old_fields, mut new_fields) = (Fields::new(), Fields::new());
     collect(old, in_then, "", &mut old_fields);
     collect(new, in_now, "", &mut new_fields);
-    let mut problems = Vec::new();
+    let mut breaks = Vec::new();
+    let mut gone: Vec<&str> = Vec::new();
     for (location, field) in &old_fields {
+        let mut report = |problem: &str| {
+            let name = location.trim_start_matches('.');
+            breaks.push(Break::of(name, format!("{location} {problem}")));
+        };
         let Some(new) = new_fields.get(location) else {
-            problems.push(format!("{location} is gone"));
+            // The step for a field covers its content too.
+            if !gone.iter().any(|outer| is_inside(location, outer)) {
+                report("is gone");
+                gone.push(location);
+            }
             continue;
         };
         if field.is_required && !new.is_required {
-            problems.push(format!("{location} may be left out now"));
+            report("may be left out now");
         }
         let others: Vec<_> = new.kinds.difference(&field.kinds).collect();
         if !others.is_empty() {
-            problems.push(format!("{location} may be {others:?} now, was {:?}", field.kinds));
+            report(&format!("may be {others:?} now, was {:?}", field.kinds));
         }
     }
-    problems
+    breaks
+}
+
+fn is_inside(location: &str, outer: &str) -> bool {
+    location.strip_prefix(outer).is_some_and(|rest| rest.starts_with(['.', '[']))
 }
 
 fn collect(schema: &Value, document: &Value, location: &str, fields: &mut Fields) {
@@ -100,7 +114,10 @@ mod tests {
         ] {
             let found = breaking_changes(&old, &old, &new, &new);
             assert_eq!(found.is_empty(), expected.is_none(), "{found:?}");
-            assert!(expected.is_none_or(|expected| found[0].starts_with(expected)), "{found:?}");
+            if let Some(expected) = expected {
+                assert!(found[0].description.starts_with(expected), "{found:?}");
+                assert_eq!(found[0].names, ["[].id"]);
+            }
         }
     }
 }

@@ -3,11 +3,18 @@
 //! Equivalent schemas can look different, so they are not compared directly. Instead, every value
 //! that the old schema names, one key at a time, must pass the current one.
 
+use std::collections::{BTreeSet, HashSet};
+
 use anyhow::{anyhow, ensure};
 use jsonschema::Validator;
 use serde_json::{Map, Value, json};
 use tollgate_tests::binary;
 use tollgate_tests::released::versions;
+
+use super::upgrade_steps::{Break, expect_steps};
+
+/// Stands for any key of a map in the samples. It is valid as each kind of name.
+const ANY_KEY: &str = "a";
 
 /// Maximum nesting: some schemas are recursive.
 const DEPTH_MAX: u32 = 16;
@@ -23,32 +30,90 @@ fn every_key_and_value_is_allowed() -> anyhow::Result<()> {
     for version in versions()? {
         let file = "tollgate.schema.json";
         let earlier: Value = serde_json::from_str(&version.text(file)?)?;
-        version
-            .expect_compatible(file, &newly_rejected(&earlier, &earlier, &current, &current)?)?;
+        let breaks = newly_rejected("", &earlier, &earlier, &current, &current)?;
+        expect_steps(&version, file, &breaks)?;
     }
     Ok(())
 }
 
-/// Values that the first schema allows and the second rejects. Each schema is paired with its
-/// document.
+/// Keys and values that the first schema allows and the second rejects. Each schema is paired with
+/// its document, and `root` is the name of the whole value, if it has one.
 pub(super) fn newly_rejected(
+    root: &str,
     old: &Value,
     old_doc: &Value,
     new: &Value,
     new_doc: &Value,
-) -> anyhow::Result<Vec<String>> {
-    let (earlier, current) = (validator(old, old_doc)?, validator(new, new_doc)?);
+) -> anyhow::Result<Vec<Break>> {
+    let earlier = validator(old, old_doc)?;
+    let current = validator(new, new_doc)?;
     let mut samples = sample_values(old_doc, old, 0);
     samples.retain(|value| earlier.is_valid(value));
     ensure!(!samples.is_empty(), "no value is known that {old} allows");
-    let refused = samples.iter().filter_map(|value| {
-        let error = current.iter_errors(value).next()?;
-        let excerpt: String = value.to_string().chars().take(EXCERPT_CHARS).collect();
-        Some(format!("{}: {error}, in {excerpt}", error.instance_path()))
-    });
-    let mut refused: Vec<_> = refused.collect();
-    refused.dedup();
-    Ok(refused)
+    let mut allowed = HashSet::new();
+    let mut rejected = Vec::new();
+    for sample in &samples {
+        if current.is_valid(sample) {
+            allowed.extend(parts_of(root, sample));
+        } else {
+            rejected.push(sample);
+        }
+    }
+    // A validator's error does not say which key of several alternatives is at fault. So the blame
+    // goes to the outermost part that no allowed sample has.
+    let mut breaks = BTreeSet::new();
+    for sample in rejected {
+        let parts = parts_of(root, sample);
+        breaks.insert(match parts.iter().find(|part| !allowed.contains(*part)) {
+            Some(Part::Key(key)) => Break::of(key, "the key is refused".to_owned()),
+            Some(Part::Value(key, value)) => {
+                Break::of_value(key, value, format!("the value {value} is refused"))
+            }
+            None => refused_combination(sample, &parts),
+        });
+    }
+    Ok(Vec::from_iter(breaks))
+}
+
+/// A key of a sample, or a key's single value. Keys are paths, as the changelog writes them.
+#[derive(PartialEq, Eq, Hash)]
+enum Part<'a> {
+    Key(String),
+    Value(String, &'a Value),
+}
+
+/// All parts of a value, each key before its content.
+fn parts_of<'a>(key: &str, value: &'a Value) -> Vec<Part<'a>> {
+    let mut parts = Vec::new();
+    match value {
+        Value::Object(entries) if !entries.is_empty() => {
+            for (name, inner) in entries {
+                let name = if name == ANY_KEY { "NAME" } else { name };
+                let key = if key.is_empty() { name.to_owned() } else { format!("{key}.{name}") };
+                parts.push(Part::Key(key.clone()));
+                parts.extend(parts_of(&key, inner));
+            }
+        }
+        Value::Array(items) if !items.is_empty() => {
+            for item in items {
+                parts.extend(parts_of(key, item));
+            }
+        }
+        _ => parts.push(Part::Value(key.to_owned(), value)),
+    }
+    parts
+}
+
+/// Each part is allowed elsewhere, so a step may name any key that has a value here.
+fn refused_combination(sample: &Value, parts: &[Part<'_>]) -> Break {
+    let mut names = Vec::new();
+    for part in parts {
+        if let Part::Value(key, _) = part {
+            names.push(key.clone());
+        }
+    }
+    let excerpt: String = sample.to_string().chars().take(EXCERPT_CHARS).collect();
+    Break { names, description: format!("this combination is refused: {excerpt}") }
 }
 
 /// A schema on its own, with what it may refer to.
@@ -130,7 +195,7 @@ fn sample_objects(document: &Value, schema: &Value, depth: u32) -> Vec<Value> {
     }
     let properties = schema["properties"].as_object().into_iter().flatten();
     let any = schema.get("additionalProperties").filter(|any| any.is_object());
-    let any = any.map(|any| ("a", any));
+    let any = any.map(|any| (ANY_KEY, any));
     let mut objects = vec![Value::Object(needed.clone())];
     for (name, schema) in properties.map(|(name, schema)| (name.as_str(), schema)).chain(any) {
         for value in sample_values(document, schema, depth + 1) {
@@ -174,7 +239,7 @@ mod tests {
 
     /// How many values the second schema refuses.
     fn count(old: &Value, new: &Value) -> usize {
-        newly_rejected(old, old, new, new).unwrap().len()
+        newly_rejected("", old, old, new, new).unwrap().len()
     }
 
     #[test]
@@ -208,6 +273,22 @@ mod tests {
             new["properties"].as_object_mut().unwrap().remove(key);
             assert!(count(&old, &new) > 0, "without {key}");
         }
+    }
+
+    #[test]
+    fn break_names_what_is_at_fault() {
+        let schema = |keys: Value| {
+            let long = json!({"type": "object", "additionalProperties": false, "properties": keys});
+            let upstream = json!({"anyOf": [{"type": "string"}, long]});
+            json!({"type": "object", "additionalProperties": upstream})
+        };
+        let breaker = json!({"type": "object", "properties": {"failures": {"type": "integer"}}});
+        let old = schema(json!({"breaker": breaker, "balance": {"enum": ["fastest", "random"]}}));
+        let new = schema(json!({"balance": {"enum": ["random"]}}));
+        let breaks = newly_rejected("upstreams", &old, &old, &new, &new).unwrap();
+        let names: Vec<_> = breaks.iter().map(|broken| broken.names.join(" or ")).collect();
+        let value = "upstreams.NAME.balance or upstreams.NAME.balance.fastest";
+        assert_eq!(names, [value, "upstreams.NAME.breaker"]);
     }
 
     #[test]

@@ -1,65 +1,71 @@
 //! The manual's steps for an upgrade to this build and for a rollback, with data.
 
-use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use std::{fs, mem, slice};
 
 use anyhow::{Context as _, ensure};
 use tollgate_client::{Check, Client};
 use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
-use tollgate_tests::history::Outcome;
+use tollgate_tests::history::{History, Outcome};
 use tollgate_tests::process::{Process, Signal};
-use tollgate_tests::released::{Version, versions};
+use tollgate_tests::released::{Version, predecessor, versions};
 use tollgate_tests::tollgate::ADMIN_SOCKET_VARIABLE;
+use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{binary, http, startup};
 
+use super::deployment::{Agent, Edge, EdgeLoad};
 use super::records::{summary, wait_everywhere};
 use crate::admin::cluster_tokens::{
     ADMIN, WITH_TOKENS, create_token, edit_all, restart_all, wait_status,
 };
 use crate::cluster::LIMITS;
-use crate::cluster::callers::{BackgroundLoad, Callers, TIMEOUT};
+use crate::cluster::callers::{BackgroundLoad, Callers};
 use crate::cluster::faults::hits;
 use crate::cluster::rejoin::durability_keys;
 
-/// `orders` is never spent, so that every call is counted; `slide` is spent all the time.
-const SECTIONS: &str = "
-limits:
-  orders: {by: [client], limit: 1000000, window: 365d}
-  slide: {by: [client], limit: 10, window: 2s, algorithm: sliding_window}
-providers: {keys: {api_key: {}}}
-";
-
 /// Callers of each limit.
-const CALLERS: usize = 4;
+const CALLERS: usize = 2;
 
-/// Calls before a node is replaced, and after the last one.
-const CALLS: usize = 40;
+/// Calls of each kind before a process is replaced, and after the last one.
+const CALLS: usize = 20;
 
-/// One in this many calls may time out: earlier versions delay some during a leader change. None is
-/// counted twice.
-const CALLS_PER_TIMEOUT: usize = 40;
+/// How long a caller waits: longer than several elections on a busy machine.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Far longer than a node takes to stop, or a cluster to raise its level.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// From this feature level on, a single node stores counters.
-const LEVEL_OF_DURABLE_COUNTERS: u64 = 11;
-
 const SINGLE_NODE: &str = "
-node: {data_dir: data, drain_notice: 0s, workers: 1}
+node: {data_dir: data, shutdown_delay: 0s, workers: 1}
 listeners:
-  decide: {address: '127.0.0.1:0'}
+  grpc: {address: '127.0.0.1:0'}
   http: {address: '127.0.0.1:0'}
   admin: {address: '127.0.0.1:0', tokens_file: tokens.json}
 telemetry: {log_format: json}
 providers: {keys: {api_key: {}}}
+limits: {total: {by: [client], limit: 99, window: never, metered: true}}
 ";
 
-const METERED: &str = "limits: {total: {by: [client], limit: 99, window: never, metered: true}}\n";
+/// Only `slide` is ever spent, so the others count every call: `orders` those to the nodes, and the
+/// two billed limits those through the edge and the agent.
+fn sections(upstream: SocketAddr) -> String {
+    format!(
+        "limits:
+  orders: {{by: [client], limit: 1000000, window: 365d}}
+  slide: {{by: [client], limit: 10, window: 2s, algorithm: sliding_window}}
+  forwarded: {{by: [client], limit: 1000000, window: never, metered: true}}
+  relayed: {{by: [client], limit: 1000000, window: never, metered: true}}
+providers: {{keys: {{api_key: {{}}}}}}
+routes: [{{id: all, auth: keys, limits: [forwarded], upstream: shop}}]
+upstreams:
+  shop: {{endpoints: ['{upstream}']}}
+"
+    )
+}
 
 /// The line of `cluster` that keeps a rollback possible, with the key that the manual names.
 fn pin(version: &Version) -> anyhow::Result<String> {
@@ -71,36 +77,134 @@ fn pin(version: &Version) -> anyhow::Result<String> {
     Ok(format!("  {key}: {}\n", version.feature_level()?))
 }
 
-/// A retrying client for all nodes; each call has its own idempotency key.
-fn client(cluster: &Cluster) -> anyhow::Result<Client> {
-    let mut builder = Client::builder().timeout(TIMEOUT).retry_percent(100);
-    for node in cluster.nodes() {
-        builder = builder.endpoint(format!("http://{}", node.addresses().decide));
+/// Starts retrying callers of a limit. Each call has its own idempotency key.
+fn start_callers(endpoints: &[String], limit: &'static str) -> anyhow::Result<BackgroundLoad> {
+    static NUMBER: AtomicU64 = AtomicU64::new(0);
+    let mut builder = Client::builder().timeout(CALL_TIMEOUT).retry_percent(100);
+    for endpoint in endpoints {
+        builder = builder.endpoint(endpoint);
     }
-    Ok(builder.build()?)
+    Ok(Callers::with_client(builder.build()?, CALLERS).in_background(move || {
+        let key = format!("{limit}-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
+        Check::limit(limit).value("client", "everybody").idempotency_key(key)
+    }))
 }
 
-fn check(limit: &'static str) -> impl Fn() -> Check + Clone + Send + Sync + 'static {
-    let number = Arc::new(AtomicU64::new(0));
-    move || {
-        let name = format!("{limit}-{}", number.fetch_add(1, Ordering::Relaxed));
-        Check::limit(limit).value("client", "everybody").idempotency_key(name)
-    }
+/// A cluster with an edge and an agent, all under load.
+struct Site {
+    cluster: Cluster,
+    sections: String,
+    edge: Edge,
+    agent: Agent,
+    orders: BackgroundLoad,
+    slide: BackgroundLoad,
+    forwarded: EdgeLoad,
+    relayed: BackgroundLoad,
+    /// The calls through the agents that have been replaced.
+    relayed_before: History,
 }
 
-/// Restarts one node after another with a binary.
-async fn roll(
-    cluster: &mut Cluster,
-    binary: Option<&Path>,
-    load: &BackgroundLoad,
-) -> anyhow::Result<()> {
-    cluster.set_binary(binary);
-    for name in NAMES {
-        load.wait_calls(CALLS).await?;
-        cluster.stop(name).await?;
-        cluster.start_again(name).await?;
+impl Site {
+    async fn start(
+        cluster: Cluster,
+        binary: &Path,
+        sections: String,
+        api_key: &str,
+    ) -> anyhow::Result<Self> {
+        let edge = Edge::start(Some(binary), &cluster, &sections).await?;
+        let agent = Agent::start(Some(binary), &cluster, &sections).await?;
+        let mut nodes = Vec::new();
+        for node in cluster.nodes() {
+            nodes.push(format!("http://{}", node.addresses().decide));
+        }
+        Ok(Self {
+            orders: start_callers(&nodes, "orders")?,
+            slide: start_callers(&nodes, "slide")?,
+            forwarded: EdgeLoad::start(edge.address(), api_key),
+            relayed: start_callers(slice::from_ref(&agent.endpoint), "relayed")?,
+            relayed_before: History { calls: Vec::new() },
+            cluster,
+            sections,
+            edge,
+            agent,
+        })
     }
-    Ok(())
+
+    /// Replaces one process at a time, in the manual's order.
+    async fn upgrade(&mut self) -> anyhow::Result<()> {
+        self.replace_nodes(None).await?;
+        self.replace_agent(None).await?;
+        self.replace_edge(None).await
+    }
+
+    /// In the reverse order, so that no process is newer than those that it calls.
+    async fn roll_back(&mut self, binary: &Path) -> anyhow::Result<()> {
+        self.replace_edge(Some(binary)).await?;
+        self.replace_agent(Some(binary)).await?;
+        self.replace_nodes(Some(binary)).await
+    }
+
+    async fn replace_nodes(&mut self, binary: Option<&Path>) -> anyhow::Result<()> {
+        self.cluster.set_binary(binary);
+        for name in NAMES {
+            self.wait_calls().await.with_context(|| format!("before node {name}"))?;
+            self.cluster.stop(name).await?;
+            self.cluster.start_again(name).await?;
+        }
+        Ok(())
+    }
+
+    /// An agent is a sidecar, so its callers are replaced with it, and the new ones start first.
+    async fn replace_agent(&mut self, binary: Option<&Path>) -> anyhow::Result<()> {
+        self.wait_calls().await.context("before the agent")?;
+        let agent = Agent::start(binary, &self.cluster, &self.sections).await?;
+        let callers = start_callers(slice::from_ref(&agent.endpoint), "relayed")?;
+        let history = mem::replace(&mut self.relayed, callers).stop().await?;
+        self.relayed_before.calls.extend(history.calls);
+        mem::replace(&mut self.agent, agent).stop().await
+    }
+
+    async fn replace_edge(&mut self, binary: Option<&Path>) -> anyhow::Result<()> {
+        self.wait_calls().await.context("before the edge")?;
+        self.edge.replace(binary).await
+    }
+
+    async fn wait_calls(&mut self) -> anyhow::Result<()> {
+        self.orders.wait_calls(CALLS).await?;
+        self.relayed.wait_calls(CALLS).await?;
+        self.forwarded.wait_requests(CALLS).await
+    }
+
+    /// Ends the load, and expects that no call has failed and that each has counted once.
+    async fn expect_exact_counts(mut self, upstream: &Upstream) -> anyhow::Result<()> {
+        self.wait_calls().await?;
+        let sent = self.forwarded.stop().await?;
+        let orders = self.orders.stop().await?;
+        let slide = self.slide.stop().await?;
+        let mut relayed = self.relayed.stop().await?;
+        relayed.calls.extend(self.relayed_before.calls);
+
+        let served = usize::try_from(upstream.received())?;
+        let counted = hits(&self.cluster, "forwarded")?;
+        println!("forwarded: {sent} sent, {served} served, {counted} counted");
+        ensure!(
+            sent == served && sent == counted,
+            "{sent} sent, {served} served, {counted} counted"
+        );
+        for (limit, history) in [("orders", &orders), ("relayed", &relayed)] {
+            let sent = history.calls.len();
+            let allowed = history.count(Outcome::Allowed);
+            let counted = hits(&self.cluster, limit)?;
+            let summary = format!("{limit}: {sent} sent, {allowed} allowed, {counted} counted");
+            println!("{summary}");
+            ensure!(sent == allowed && sent == counted, summary);
+        }
+        slide.expect_no_window_over(10, Duration::from_secs(2))?;
+        ensure!(slide.count(Outcome::Denied) > 0, "the limit was never met");
+        let failed = slide.count(Outcome::Unknown) + slide.count(Outcome::NotExecuted);
+        ensure!(failed == 0, "slide: {failed} of {} calls have failed", slide.calls.len());
+        Ok(())
+    }
 }
 
 /// A member that does not resume from its files gets a new ID.
@@ -118,102 +222,82 @@ async fn wait_level(cluster: &Cluster, level: u64) -> anyhow::Result<()> {
     .await
 }
 
-async fn upgrade_cluster(version: &Version, newest_level: u64) -> anyhow::Result<()> {
-    let old = version.binary();
-    let keys = durability_keys("disk");
-    let plan = ClusterOptions {
-        keys: &keys,
-        limits: LIMITS,
-        sections: SECTIONS,
-        binary: Some(&old),
-        ..ClusterOptions::default()
-    };
-    let mut cluster = Cluster::start_with_options(plan).await?;
-    let node = cluster.nodes().first().context("no node")?;
-    let key = node.run_json(&["keys", "create", "--client", "acme"])?;
-    let revocation = node.run_json(&[
-        "revocations",
-        "create",
-        "--issuer",
-        "https://idp.example",
-        "--user",
-        "ann",
-    ])?;
-    let records = [summary(&key["issued"]), summary(&revocation["revocation"])];
-    let orders = Callers::with_client(client(&cluster)?, CALLERS).in_background(check("orders"));
-    let slide = Callers::with_client(client(&cluster)?, CALLERS).in_background(check("slide"));
-    let pin = pin(version)?;
-    for name in NAMES {
-        cluster.edit_config(name, "  members:\n", &format!("{pin}  members:\n"))?;
-    }
-    roll(&mut cluster, None, &orders).await.context("the upgrade")?;
-    wait_level(&cluster, version.feature_level()?).await?;
-    let ids = member_ids(&cluster)?;
-    roll(&mut cluster, Some(&old), &orders).await.context("the rollback")?;
-    ensure!(member_ids(&cluster)? == ids, "the old version has discarded a data directory");
-    wait_everywhere(&cluster, &records).await?;
-    for name in NAMES {
-        cluster.edit_config(name, &pin, "")?;
-    }
-    roll(&mut cluster, None, &orders).await.context("the final upgrade")?;
-    wait_level(&cluster, newest_level).await?;
-    orders.wait_calls(CALLS).await?;
-    let (orders, slide) = (orders.stop().await?, slide.stop().await?);
-    orders.expect_counted(hits(&cluster, "orders")?)?;
-    slide.expect_no_window_over(10, Duration::from_secs(2))?;
-    ensure!(slide.count(Outcome::Denied) > 0, "the limit was never met");
-    for history in [&orders, &slide] {
-        let [unknown, not_done] =
-            [Outcome::Unknown, Outcome::NotExecuted].map(|outcome| history.count(outcome));
-        let calls = history.calls.len();
-        let summary = format!("{unknown} and {not_done} of {calls} calls had no answer in time");
-        println!("{summary}");
-        ensure!((unknown + not_done) * CALLS_PER_TIMEOUT <= calls, summary);
-    }
-    wait_everywhere(&cluster, &records).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`cargo xtask released` runs it"]
 async fn upgrade_and_rollback_count_hits_exactly() -> anyhow::Result<()> {
-    let versions = versions()?;
-    let newest_level = versions.last().context("no version")?.feature_level()?;
-    for version in versions {
-        upgrade_cluster(&version, newest_level).await.with_context(|| version.name)?;
+    let [version, this_build] = versions()?;
+    let old = version.binary();
+    let upstream = Upstream::start().await?;
+    let sections = sections(upstream.address());
+    let cluster = Cluster::start_with_options(ClusterOptions {
+        keys: &durability_keys("disk"),
+        limits: LIMITS,
+        sections: &sections,
+        decide_keys: ", permissions: [agent]",
+        binary: Some(&old),
+        ..ClusterOptions::default()
+    })
+    .await?;
+    wait_level(&cluster, version.feature_level()?).await?;
+    let key = cluster.run_json("a", &["keys", "create", "--client", "acme"])?;
+    let revoke = ["revocations", "create", "--issuer", "https://idp.example", "--user", "ann"];
+    let revocation = cluster.run_json("a", &revoke)?;
+    let records = [summary(&key["issued"]), summary(&revocation["revocation"])];
+    wait_everywhere(&cluster, &records).await?;
+    let api_key = key["key"].as_str().context("no key")?;
+    let mut site = Site::start(cluster, &old, sections, api_key).await?;
+
+    let pin = pin(&version)?;
+    for name in NAMES {
+        site.cluster.edit_config(name, "  members:\n", &format!("{pin}  members:\n"))?;
     }
-    Ok(())
+    site.upgrade().await.context("the upgrade")?;
+    wait_level(&site.cluster, version.feature_level()?).await?;
+
+    let ids = member_ids(&site.cluster)?;
+    site.roll_back(&old).await.context("the rollback")?;
+    ensure!(member_ids(&site.cluster)? == ids, "the old version has discarded a data directory");
+    wait_everywhere(&site.cluster, &records).await?;
+
+    for name in NAMES {
+        site.cluster.edit_config(name, &pin, "")?;
+    }
+    site.upgrade().await.context("the final upgrade")?;
+    wait_level(&site.cluster, this_build.feature_level()?).await?;
+    wait_everywhere(&site.cluster, &records).await?;
+    site.expect_exact_counts(&upstream).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`cargo xtask released` runs it"]
 async fn token_revoked_during_a_rollback_stays_revoked() -> anyhow::Result<()> {
-    for version in versions()? {
-        let pin = pin(&version)?;
-        let mut cluster =
-            Cluster::start_with(&(durability_keys("disk") + &pin), LIMITS, SECTIONS).await?;
-        edit_all(&cluster, ADMIN, WITH_TOKENS)?;
-        restart_all(&mut cluster).await?;
-        let (kept, _) = create_token(cluster.node("a")?)?;
-        let (revoked, id) = create_token(cluster.node("a")?)?;
-        cluster.set_binary(Some(&version.binary()));
-        restart_all(&mut cluster).await?;
-        cluster.run_json("b", &["admin", "token", "revoke", &id, "--yes"])?;
-        edit_all(&cluster, &pin, "")?;
-        cluster.set_binary(None);
-        restart_all(&mut cluster).await?;
-        wait_status(&cluster, &kept, 200).await?;
-        wait_status(&cluster, &revoked, 401).await.with_context(|| version.name)?;
-    }
-    Ok(())
+    let version = predecessor()?;
+    let pin = pin(&version)?;
+    let keys = durability_keys("disk") + &pin;
+    let mut cluster = Cluster::start_with(&keys, LIMITS, "").await?;
+    edit_all(&cluster, ADMIN, WITH_TOKENS)?;
+    restart_all(&mut cluster).await?;
+    let (kept, _) = create_token(cluster.node("a")?)?;
+    let (revoked, id) = create_token(cluster.node("a")?)?;
+    cluster.set_binary(Some(&version.binary()));
+    restart_all(&mut cluster).await?;
+    cluster.run_json("b", &["admin", "token", "revoke", &id, "--yes"])?;
+    edit_all(&cluster, &pin, "")?;
+    cluster.set_binary(None);
+    restart_all(&mut cluster).await?;
+    wait_status(&cluster, &kept, 200).await?;
+    wait_status(&cluster, &revoked, 401).await
 }
 
 /// Each run adds a key, an admin token and a hit, and must find those of all earlier runs.
-async fn upgrade_single_node(version: &Version) -> anyhow::Result<()> {
+#[tokio::test]
+#[ignore = "`cargo xtask released` runs it"]
+async fn single_node_keeps_data_through_a_rollback() -> anyhow::Result<()> {
+    let version = predecessor()?;
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("tollgate.yaml");
-    let has_counters = version.feature_level()? >= LEVEL_OF_DURABLE_COUNTERS;
-    let plain = format!("{SINGLE_NODE}{}", if has_counters { METERED } else { "" });
-    let pinned = format!("{plain}cluster:\n{}", pin(version)?);
+    let plain = SINGLE_NODE.to_owned();
+    let pinned = format!("{plain}cluster:\n{}", pin(&version)?);
     let old = version.binary();
     let runs = [(Some(&*old), &plain), (None, &pinned), (Some(&*old), &pinned), (None, &plain)];
     for (run, (program, config)) in (1_usize..).zip(runs) {
@@ -233,24 +317,12 @@ async fn upgrade_single_node(version: &Version) -> anyhow::Result<()> {
         for list in [&keys["keys"], &tokens["tokens"]] {
             ensure!(list.as_array().map(Vec::len) == Some(run), "run {run}: {list}");
         }
-        if has_counters {
-            let check =
-                r#"{"subject": {"limit": {"name": "total", "values": {"client": "acme"}}}}"#;
-            http::post(addresses.http, "/v1/check", &[], check).await?;
-            let found = admin(&["counters", "find", "total"])?;
-            ensure!(found["counters"][0]["hits"] == run, "run {run}: {found}");
-        }
+        let check = r#"{"subject": {"limit": {"name": "total", "values": {"client": "acme"}}}}"#;
+        http::post(addresses.http, "/v1/check", &[], check).await?;
+        let found = admin(&["counters", "find", "total"])?;
+        ensure!(found["counters"][0]["hits"] == run, "run {run}: {found}");
         node.signal(Signal::Terminate)?;
         ensure!(node.wait_exit(STEP_TIMEOUT).await?.success(), "{}", node.log_tail());
-    }
-    Ok(())
-}
-
-#[tokio::test]
-#[ignore = "`cargo xtask released` runs it"]
-async fn single_node_keeps_data_through_a_rollback() -> anyhow::Result<()> {
-    for version in versions()? {
-        upgrade_single_node(&version).await.with_context(|| version.name)?;
     }
     Ok(())
 }
