@@ -287,6 +287,16 @@ fn without_details(status: &Status, address: &str, timeout: Duration) -> Failure
         Code::InvalidArgument | Code::OutOfRange => refused(Reason::BadRequest),
         Code::Unauthenticated => refused(Reason::Unauthenticated),
         Code::PermissionDenied => refused(Reason::PermissionDenied),
+        // gRPC servers send this code without a message.
+        Code::Unimplemented => Failure::permanent(Error::Refused {
+            reason: Reason::Other("unimplemented".to_owned()),
+            message: format!(
+                "{address} does not serve this call; check that it is a node's gRPC listener, and \
+                 upgrade the node if it is older than this client"
+            ),
+            executed: Executed::Maybe,
+            retry_after: None,
+        }),
         code => refused(Reason::Other(format!("{code:?}").to_ascii_lowercase())),
     }
 }

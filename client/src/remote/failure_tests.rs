@@ -27,6 +27,14 @@ fn not_executed_detail_allows_retry() {
 }
 
 #[test]
+fn missing_method_names_the_endpoint() {
+    let failure = Failure::from_status(&Status::unimplemented(""), "http://node", SECOND);
+    assert_eq!((failure.retry, failure.error.word()), (Retry::Never, "unimplemented"));
+    assert!(!failure.error.is_outage(), "it must not fail open");
+    assert!(failure.error.to_string().contains("http://node"), "{}", failure.error);
+}
+
+#[test]
 fn undeciding_node_counts_as_unhealthy() {
     for reason in ["NOT_LOADED", "REMOVED", "NO_LEADER", "STALE_TOKENS"] {
         let failure = failure_of(Code::Unavailable, reason, "tollgate", Some("no"));

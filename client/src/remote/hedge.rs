@@ -69,7 +69,8 @@ impl Inner {
         }
     }
 
-    /// Returns the first response. It also retries after a proxy's or an older node's error.
+    /// Returns the first response. It retries after any error but the caller's own mistake, because
+    /// a proxy or a misconfigured node may have caused it.
     pub(super) async fn hedged_call<'a, T, A: Future<Output = Result<T, Failure>>>(
         &'a self,
         operation: &'static str,
