@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tollgate_client::auth::{Admission, Identity, Usage};
 use tollgate_client::layer::AuthorizeLayer;
-use tollgate_client::{Builder, Check, Client, Decide as _, Decision, Error, NamedLimit, Status};
+use tollgate_client::{Builder, Check, Client, Decide as _, Decision, Error, NamedLimit};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -108,7 +108,7 @@ async fn check(client: State<Client>, body: String) -> Result<Response, StatusCo
     let call: Call = serde_json::from_str(&body).or(Err(StatusCode::BAD_REQUEST))?;
     let result = client.check(&call.check()).await;
     let statuses = result.iter().flat_map(Decision::statuses);
-    let remaining: Vec<_> = statuses.map(Status::remaining_64).collect();
+    let remaining: Vec<_> = statuses.map(|status| status.remaining).collect();
     let result = result.map(|decision| decision.allowed());
     let proceed = result.clone().unwrap_or_else(|error| call.fail_open && error.is_outage());
     Ok(respond(&json!({"outcome": outcome(result), "proceed": proceed, "remaining": remaining})))

@@ -71,7 +71,7 @@ impl Check {
         let wire = |NamedLimit { limit, hits }| v1::LimitUse { limit: Some(limit), hits };
         let mut limits: Vec<_> = limits.into_iter().map(wire).collect();
         Self::from_kind(match &mut *limits {
-            // Leases and older nodes support only this form.
+            // Only this form can be decided from a lease.
             [v1::LimitUse { limit: Some(limit), hits: None }] => Kind::Limit(std::mem::take(limit)),
             _ => Kind::Limits(v1::NamedLimits { limits }),
         })
@@ -244,42 +244,39 @@ impl Descriptor {
 pub struct Inline(v1::InlineLimit);
 
 impl Inline {
-    /// Creates a fixed-window limit of `limit` hits per `window` (1 ms to 365 days). The name has 1
-    /// to 64 characters of a-z, 0-9, _ and -. An inline limit never shares a named limit's
-    /// counters.
-    pub fn new(name: impl Into<String>, limit: u32, window: Duration) -> Self {
-        let window = Some(wire_duration(window));
-        Self(v1::InlineLimit { name: name.into(), limit, window, ..v1::InlineLimit::default() })
-    }
-
-    /// [`Inline::new`] for a limit of up to 2^53.
-    pub fn new_64(name: impl Into<String>, limit: u64, window: Duration) -> Self {
+    /// Creates a fixed-window limit of `limit` hits (at most 2^53) per `window` (1 ms to 365 days).
+    /// The name has 1 to 64 characters of a-z, 0-9, _ and -. An inline limit never shares a named
+    /// limit's counters.
+    pub fn new(name: impl Into<String>, limit: u64, window: Duration) -> Self {
         let (limit, limit_64) = split(limit);
-        Self(v1::InlineLimit { limit_64, ..Self::new(name, limit, window).0 })
+        Self(v1::InlineLimit {
+            name: name.into(),
+            limit,
+            limit_64,
+            window: Some(wire_duration(window)),
+            ..v1::InlineLimit::default()
+        })
     }
 
     /// Creates a limit of `limit` requests in flight; see [`Slots`](crate::Slots).
-    pub fn concurrent(name: impl Into<String>, limit: u32) -> Self {
-        let algorithm = v1::Algorithm::Concurrent.into();
-        Self(v1::InlineLimit { name: name.into(), limit, algorithm, ..v1::InlineLimit::default() })
+    pub fn concurrent(name: impl Into<String>, limit: u64) -> Self {
+        Self::new(name, limit, Duration::ZERO).algorithm(Algorithm::Concurrent)
     }
 
-    /// Sets the algorithm. Default: [`Algorithm::FixedWindow`].
+    /// Sets the algorithm. Default: [`Algorithm::FixedWindow`]. [`Algorithm::Concurrent`] removes
+    /// the window.
     #[must_use]
     pub fn algorithm(mut self, algorithm: Algorithm) -> Self {
         self.0.set_algorithm(algorithm.into());
+        if algorithm == Algorithm::Concurrent {
+            self.0.window = None;
+        }
         self
     }
 
-    /// Sets the capacity of a token bucket. Default: the limit.
+    /// Sets the capacity of a token bucket, at most 2^53. Default: the limit.
     #[must_use]
-    pub fn burst(self, burst: u32) -> Self {
-        self.burst_64(burst.into())
-    }
-
-    /// [`Inline::burst`] for a capacity of up to 2^53.
-    #[must_use]
-    pub fn burst_64(self, burst: u64) -> Self {
+    pub fn burst(self, burst: u64) -> Self {
         let (burst, burst_64) = split(burst);
         Self(v1::InlineLimit { burst: Some(burst), burst_64, ..self.0 })
     }
@@ -294,6 +291,7 @@ impl Inline {
 
 /// A rate-limiting algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Algorithm {
     /// Windows aligned with the UNIX epoch.
     FixedWindow,
@@ -301,6 +299,8 @@ pub enum Algorithm {
     SlidingWindow,
     /// A bucket that refills at the limit's rate.
     TokenBucket,
+    /// At most the limit in flight, without a window; see [`Slots`](crate::Slots).
+    Concurrent,
 }
 
 impl From<Algorithm> for v1::Algorithm {
@@ -309,6 +309,7 @@ impl From<Algorithm> for v1::Algorithm {
             Algorithm::FixedWindow => Self::FixedWindow,
             Algorithm::SlidingWindow => Self::SlidingWindow,
             Algorithm::TokenBucket => Self::TokenBucket,
+            Algorithm::Concurrent => Self::Concurrent,
         }
     }
 }
@@ -338,6 +339,19 @@ mod tests {
         let check = Check::descriptors("d", [Descriptor::new([("a", "b")])]).value("c", "d");
         let Kind::Descriptors(all) = kind(check) else { panic!() };
         assert_eq!(all.descriptors[0].entries.len(), 2);
+    }
+
+    #[test]
+    fn large_inline_numbers_fill_both_fields() {
+        let second = Duration::from_secs(1);
+        let Inline(small) = Inline::new("i", u32::MAX.into(), second).burst(7);
+        assert_eq!((small.limit, small.limit_64), (u32::MAX, 0));
+        assert_eq!((small.burst, small.burst_64), (Some(7), 0));
+        let Inline(large) = Inline::new("i", 1 << 32, second).burst(1 << 53);
+        assert_eq!((large.limit, large.limit_64), (u32::MAX, 1 << 32));
+        assert_eq!((large.burst, large.burst_64), (Some(u32::MAX), 1 << 53));
+        let Inline(slots) = Inline::concurrent("i", 1 << 32);
+        assert_eq!((slots.limit, slots.limit_64, slots.window), (u32::MAX, 1 << 32, None));
     }
 
     #[test]

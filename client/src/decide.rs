@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use crate::{Check, Decision, Error, Reason, Reservation, Settled, Ticket};
+use crate::{Check, Decision, Error, Reservation, Settled, Ticket};
 
 /// The operations of a rate limiter.
 ///
@@ -58,18 +58,11 @@ pub trait Decide: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Reservation<Self>, Error>> + Send;
 
     /// Postpones a reservation's expiry; see [`Reservation::extend`]. It is safe to repeat.
-    ///
-    /// The default implementation returns the error `unimplemented`, as an older node does. A type
-    /// that wraps another decider must forward this call, or its [slots](crate::Slots) get lost.
     fn extend(
         &self,
         ticket: &Ticket,
         hold_for: Duration,
-    ) -> impl Future<Output = Result<Duration, Error>> + Send {
-        let _ = (ticket, hold_for);
-        let message = "this implementation of `Decide` has no `extend` method";
-        std::future::ready(Err(Error::refused(Reason::of_word("unimplemented"), message)))
-    }
+    ) -> impl Future<Output = Result<Duration, Error>> + Send;
 
     /// Spends the actual cost; see [`Reservation::commit`]. Any node of the reservation's cluster
     /// accepts the commit. After an error, a repeat with the same ticket and hits is charged once.

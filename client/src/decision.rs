@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use smallvec::SmallVec;
-use tollgate_proto::large::{join, saturate};
 
 use crate::{Algorithm, Error};
 
@@ -34,7 +33,6 @@ impl Decision {
     }
 
     /// Whether the check has more hits than a limit ever allows, so that a retry cannot succeed.
-    /// Nodes of earlier versions do not report this.
     pub fn exceeds_limit(&self) -> bool {
         self.exceeds_limit
     }
@@ -52,15 +50,10 @@ impl Decision {
 
     /// The fewest hits left in any of the check's limits, also in a denial. `None` if no limit was
     /// counted. A decision from a lease reports what the limit had left at the last renewal, less
-    /// the hits that its holder has allowed since. Saturates; see [`Decision::remaining_64`].
-    pub fn remaining(&self) -> Option<u32> {
-        self.remaining_64().map(saturate)
-    }
-
-    /// [`Decision::remaining`] for limits of any size.
-    pub fn remaining_64(&self) -> Option<u64> {
+    /// the hits that its holder has allowed since.
+    pub fn remaining(&self) -> Option<u64> {
         let counted = self.statuses.iter().filter(|status| status.limit.is_some());
-        counted.map(Status::remaining_64).min()
+        counted.map(|status| status.remaining).min()
     }
 
     /// Whether the request is allowed only because the node is in shadow mode.
@@ -101,23 +94,13 @@ pub struct Status {
     pub allowed: bool,
     /// The limit that was counted. `None` if no rule matched or the rule is unlimited.
     pub limit: Option<CountedLimit>,
-    /// Hits left. In a denial, this is fewer than the requested hits. Saturates; see
-    /// [`Status::remaining_64`].
-    pub remaining: u32,
+    /// Hits left. In a denial, this is fewer than the requested hits.
+    pub remaining: u64,
     /// The time until the counter is reset. In a denial, the time until the check would be allowed,
     /// if it can be.
     pub reset_after: Duration,
     /// Whether this descriptor denies the request only if all other quota descriptors deny it too.
     pub quota_mode: bool,
-    /// As on the wire: zero unless `remaining` is saturated.
-    pub(crate) remaining_64: u64,
-}
-
-impl Status {
-    /// Hits left, for limits of any size.
-    pub fn remaining_64(&self) -> u64 {
-        join(self.remaining, self.remaining_64)
-    }
 }
 
 /// The settings of a limit.
@@ -126,34 +109,17 @@ impl Status {
 pub struct CountedLimit {
     /// The limit's name, or empty if it has none.
     pub name: String,
-    /// Hits in each window, or slots. Saturates; see [`CountedLimit::limit_64`].
-    pub limit: u32,
+    /// Hits in each window, or slots.
+    pub limit: u64,
     /// The window's length. Zero for a concurrency limit.
     pub window: Duration,
-    /// The algorithm. `None` for a concurrency limit, or if this client does not know it.
+    /// The algorithm. `None` if this client does not know it.
     pub algorithm: Option<Algorithm>,
-    /// Hits that can pass at once. Saturates; see [`CountedLimit::burst_64`].
-    pub burst: u32,
+    /// Hits that can pass at once.
+    pub burst: u64,
     /// Whether response headers must omit the limit: it has `headers: false`, is in shadow mode, or
     /// limits concurrency.
     pub is_hidden: bool,
-    /// Whether it limits the requests in flight.
-    // Not a variant of `Algorithm`, which released programs may match exhaustively.
-    pub is_concurrent: bool,
-    pub(crate) limit_64: u64,
-    pub(crate) burst_64: u64,
-}
-
-impl CountedLimit {
-    /// Hits in each window, for limits of any size.
-    pub fn limit_64(&self) -> u64 {
-        join(self.limit, self.limit_64)
-    }
-
-    /// Hits that can pass at once, for limits of any size.
-    pub fn burst_64(&self) -> u64 {
-        join(self.burst, self.burst_64)
-    }
 }
 
 /// The result of settling a reservation.

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use tollgate_proto::large::join;
 use tollgate_proto::v1;
 
 use crate::error::{Error, Executed, Reason};
@@ -161,8 +162,7 @@ fn status(status: v1::LimitStatus) -> Result<Status, Error> {
     Ok(Status {
         allowed: is_allowed(status.verdict)?,
         limit: status.limit.map(counted_limit),
-        remaining: status.remaining,
-        remaining_64: status.remaining_64,
+        remaining: join(status.remaining, status.remaining_64),
         reset_after: duration(status.reset_after).unwrap_or_default(),
         quota_mode: status.quota_mode,
     })
@@ -170,24 +170,19 @@ fn status(status: v1::LimitStatus) -> Result<Status, Error> {
 
 pub(crate) fn counted_limit(limit: v1::CountedLimit) -> CountedLimit {
     let algorithm = match limit.algorithm() {
-        v1::Algorithm::Concurrent | v1::Algorithm::Unspecified => None,
+        v1::Algorithm::Unspecified => None,
         v1::Algorithm::FixedWindow => Some(Algorithm::FixedWindow),
         v1::Algorithm::SlidingWindow => Some(Algorithm::SlidingWindow),
         v1::Algorithm::TokenBucket => Some(Algorithm::TokenBucket),
+        v1::Algorithm::Concurrent => Some(Algorithm::Concurrent),
     };
-    let is_concurrent = limit.algorithm() == v1::Algorithm::Concurrent;
-    let v1::CountedLimit { name, limit, window, burst, hidden, limit_64, burst_64, .. } = limit;
-    let window = duration(window).unwrap_or_default();
     CountedLimit {
-        name,
-        limit,
-        window,
+        name: limit.name,
+        limit: join(limit.limit, limit.limit_64),
+        window: duration(limit.window).unwrap_or_default(),
         algorithm,
-        burst,
-        is_hidden: hidden,
-        is_concurrent,
-        limit_64,
-        burst_64,
+        burst: join(limit.burst, limit.burst_64),
+        is_hidden: limit.hidden,
     }
 }
 

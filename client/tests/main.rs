@@ -5,6 +5,7 @@ mod authorize;
 mod authorize_layer;
 mod dependency_count;
 mod fake_nodes;
+mod large_numbers;
 mod retries;
 mod stream;
 mod tower_bodies;

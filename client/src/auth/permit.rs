@@ -12,6 +12,7 @@ use tollgate_proto::v1;
 use super::ending::Ending;
 use super::verdict::header_map;
 use super::{Admission, Details, KeepGuard, Usage};
+use crate::Algorithm;
 
 /// Keeps an allowed request's slots and estimates, which the client renews in the background.
 ///
@@ -77,7 +78,8 @@ pub struct Settlement {
 
 impl Permit {
     pub(crate) fn new(details: Details, headers: Vec<v1::Header>) -> Self {
-        let has_slots = details.statuses.iter().flat_map(|it| &it.limit).any(|it| it.is_concurrent);
+        let mut limits = details.statuses.iter().flat_map(|status| &status.limit);
+        let has_slots = limits.any(|limit| limit.algorithm == Some(Algorithm::Concurrent));
         let admission = Admission::new(details);
         Self {
             admission,

@@ -68,11 +68,6 @@ struct State {
     calls: VecDeque<RecordedCall>,
 }
 
-/// The earlier name of [`RecordedCall`].
-// A re-export and not a type alias, so that `use Asked::Check` keeps compiling.
-#[deprecated(note = "renamed to `RecordedCall`")]
-pub use self::RecordedCall as Asked;
-
 /// A call that a [`Fake`] received.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
@@ -107,20 +102,18 @@ impl Fake {
     /// Adds a named fixed-window limit of `limit` hits per `window` (at least 1 ms). Each
     /// combination of a check's values has its own counter; [`Fake::counts_by`] restricts the keys.
     /// Adding a name again replaces the limit and keeps its counters.
+    ///
+    /// A node accepts limits of up to 2^53, so a call that meets a larger one returns
+    /// [`Error::Misconfigured`].
     #[must_use]
-    pub fn limit(self, name: &str, limit: u32, window: Duration) -> Self {
+    pub fn limit(self, name: &str, limit: u64, window: Duration) -> Self {
         self.limit_by(name, limit, window, Algorithm::FixedWindow)
     }
 
-    /// Adds a named limit with the given algorithm. A token bucket's capacity is `limit`.
+    /// Adds a named limit with the given algorithm. A token bucket's capacity is `limit`, and a
+    /// concurrency limit ignores `window`.
     #[must_use]
-    pub fn limit_by(self, name: &str, limit: u32, window: Duration, algorithm: Algorithm) -> Self {
-        self.limit_64(name, limit.into(), window, algorithm)
-    }
-
-    /// [`Fake::limit_by`] for a limit of up to 2^53.
-    #[must_use]
-    pub fn limit_64(self, name: &str, limit: u64, window: Duration, algorithm: Algorithm) -> Self {
+    pub fn limit_by(self, name: &str, limit: u64, window: Duration, algorithm: Algorithm) -> Self {
         self.lock().ledger.config.limits.insert(name.into(), quota(limit, window, algorithm));
         self
     }
@@ -128,8 +121,8 @@ impl Fake {
     /// Adds a named limit of `limit` requests in flight. Slots expire by the fake's clock, whereas
     /// [`Slots`](crate::Slots) renews them by Tokio's.
     #[must_use]
-    pub fn concurrent(self, name: &str, limit: u32) -> Self {
-        self.lock().ledger.config.limits.insert(name.into(), Quota::concurrent(limit.into()));
+    pub fn concurrent(self, name: &str, limit: u64) -> Self {
+        self.lock().ledger.config.limits.insert(name.into(), Quota::concurrent(limit));
         self
     }
 
@@ -157,9 +150,9 @@ impl Fake {
     /// Adds a fixed-window rule for descriptors with exactly these keys, in this order, and any
     /// values. Each limit is charged independently. Descriptors that match no rule are allowed.
     #[must_use]
-    pub fn rule(self, domain: &str, keys: &[&str], limit: u32, window: Duration) -> Self {
+    pub fn rule(self, domain: &str, keys: &[&str], limit: u64, window: Duration) -> Self {
         let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-        let quota = quota(limit.into(), window, Algorithm::FixedWindow);
+        let quota = quota(limit, window, Algorithm::FixedWindow);
         let quota = Quota { counts_refused: true, ..quota };
         self.lock().ledger.config.rules.insert((domain.to_owned(), keys), quota);
         self
@@ -264,6 +257,7 @@ fn quota(limit: u64, window: Duration, algorithm: Algorithm) -> Quota {
         Algorithm::FixedWindow => CoreAlgorithm::FixedWindow,
         Algorithm::SlidingWindow => CoreAlgorithm::SlidingWindow,
         Algorithm::TokenBucket => CoreAlgorithm::TokenBucket { burst: limit },
+        Algorithm::Concurrent => return Quota::concurrent(limit),
     };
     let quota = Quota::per_unit(limit, window.unit());
     Quota { window, algorithm, counts_refused: false, ..quota }

@@ -1,6 +1,6 @@
 //! Parses a check into a core plan, as a node does.
 
-use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override, Request};
+use tollgate_core::descriptor::{Charge, Descriptor, Entry, HITS_MAX, Override, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{Bound, Limit, Quota};
 use tollgate_core::plan::{Item, Label, Operation, Plan};
@@ -43,10 +43,20 @@ impl<'a> ParsedCheck<'a> {
             let own = descriptor.charge.map(|(Charge::Hits(hits) | Charge::Refund(hits))| hits);
             (entries, find_limit(kind, request.domain, descriptor, config), own)
         };
+        let parts: Vec<Part> = descriptors.iter().map(part).collect();
+        for (_, matched, _) in &parts {
+            if let Some((_, quota)) = matched
+                && quota.limit > HITS_MAX
+            {
+                let why =
+                    format!("the fake has a limit of {}; use at most {HITS_MAX}", quota.limit);
+                return Err(Error::Misconfigured { what: "limit".to_owned(), why });
+            }
+        }
         Ok(Self {
             subject,
             domain: request.domain.to_owned(),
-            parts: descriptors.iter().map(part).collect(),
+            parts,
             hits: request.hits_addend,
             is_atomic: !matches!(kind, Some(Kind::Descriptors(_))),
         })

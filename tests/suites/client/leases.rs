@@ -84,16 +84,16 @@ async fn lease_everywhere(
     cluster: &Cluster,
     callers: &[(&str, Client); 4],
     check: &Check,
-) -> anyhow::Result<u32> {
+) -> anyhow::Result<u64> {
     // Slices follow demand, which single hits would keep low on a busy machine.
     let (check, mut spent) = (&check.clone().hits(10), 0);
     wait::until("a slice at each holder", TIMEOUT, async || {
         // The agent has a slice if its client has one.
         let mut has_all = local_decisions(cluster.nodes()[0].addresses().admin).await > 0;
         for [(_, plain), (_, leasing)] in callers.as_chunks().0 {
-            spent += 10 * u32::from(is_allowed(&plain.check(check).await));
+            spent += 10 * u64::from(is_allowed(&plain.check(check).await));
             let result = leasing.try_check(check);
-            spent += 10 * u32::from(matches!(result, TryCheck::Allowed { .. }));
+            spent += 10 * u64::from(matches!(result, TryCheck::Allowed { .. }));
             has_all &= matches!(result, TryCheck::Allowed { remaining: 21..500_000 });
         }
         if has_all { Probe::Ready(spent) } else { Probe::NotYet(format!("{spent} spent")) }
@@ -119,9 +119,9 @@ async fn every_holder_reports_the_whole_limit() -> anyhow::Result<()> {
         }
         // On a busy machine, a lease may expire and count as spent.
         let expired = lease_hits(&cluster.nodes()[0], "large", "expired").await.unwrap_or(0);
-        let expected = u64::from(left).saturating_sub(expired + 1)..700_000;
+        let expected = left.saturating_sub(expired + 1)..700_000;
         let reported: Vec<_> = results.into_iter().map(|it| it.ok()?.remaining()).collect();
-        match reported.iter().all(|one| one.is_some_and(|one| expected.contains(&one.into()))) {
+        match reported.iter().all(|one| one.is_some_and(|one| expected.contains(&one))) {
             true => Probe::Ready(()),
             false => Probe::NotYet(format!("{reported:?} of {left}")),
         }
@@ -250,6 +250,45 @@ async fn operators_see_holders_and_stranded_hits() -> anyhow::Result<()> {
         }
     })
     .await
+}
+
+#[tokio::test]
+async fn leases_exceed_32_bits() -> anyhow::Result<()> {
+    const LIMIT: u64 = 1 << 53;
+    const HITS: u64 = 5_000_000_000;
+    let limits =
+        format!("limits:\n  huge: {{by: [user], limit: {LIMIT}, window: 365d, mode: leased}}\n");
+    let node = Tollgate::builder().decide("permissions: [lease]").sections(&limits).start().await?;
+    let nodes = [node.decide_addr()];
+    let client = builder(&nodes).leases("one").build()?;
+    let huge = check("huge").hits(HITS);
+    let mut spent = 0;
+    wait::until("a slice above 32 bits", TIMEOUT, async || {
+        let result = client.try_check(&huge);
+        if let TryCheck::Allowed { remaining } = result {
+            spent += HITS;
+            if remaining > HITS {
+                return Probe::Ready(());
+            }
+        }
+        Probe::NotYet(format!("{result:?}, {:?}", client.lease_error()))
+    })
+    .await?;
+    let decision = client.check(&huge).await?;
+    spent += HITS;
+    let limit = decision.statuses()[0].limit.as_ref().context("no limit")?;
+    ensure!([limit.limit, limit.burst] == [LIMIT; 2], "{limit:?}");
+    client.shutdown().await;
+    let left = builder(&nodes).build()?.peek(&huge.hits(0)).await?.remaining();
+    // On a busy machine, a lease may expire and count as spent.
+    let labels = "domain=\"tollgate\",limit=\"tollgate.limit_huge.user\",event=\"expired\"";
+    let series = format!("tollgate_lease_hits_total{{{labels}}}");
+    let expired: u64 = node.admin_get("/metrics").await?.metric(&series).unwrap_or(0);
+    let expected = LIMIT - spent - expired..=LIMIT - spent;
+    for remaining in [decision.remaining(), left] {
+        ensure!(expected.contains(&remaining.context("no limit")?), "{remaining:?}, {expected:?}");
+    }
+    Ok(())
 }
 
 #[tokio::test]

@@ -20,8 +20,8 @@ use crate::client::lease_fixture::{TIMEOUT, builder, open_cluster};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
 /// The nodes are no cluster and have different limits, so a response shows which one decided.
-const NEAR: u32 = 1_000_000;
-const FAR: u32 = 2_000_000;
+const NEAR: u64 = 1_000_000;
+const FAR: u64 = 2_000_000;
 
 fn check() -> Check {
     Check::limit("plan").value("ip", "192.0.2.1")
@@ -36,7 +36,7 @@ impl Fixture {
     }
 
     /// The rollout makes an edge open its control stream.
-    fn sections(&self, limit: u32) -> String {
+    fn sections(&self, limit: u64) -> String {
         let upstream = self.0.address();
         format!(
             "limits: {{plan: {{by: [ip], limit: {limit}, window: 365d}}}}
@@ -49,7 +49,7 @@ upstreams:
         )
     }
 
-    async fn node(&self, limit: u32, keys: &str) -> anyhow::Result<Tollgate> {
+    async fn node(&self, limit: u64, keys: &str) -> anyhow::Result<Tollgate> {
         let node = Tollgate::builder().decide(&format!("permissions: [agent, edge]{keys}"));
         node.shutdown_delay("10m").sections(&self.sections(limit)).start().await
     }
@@ -85,7 +85,7 @@ struct Callers {
 
 impl Callers {
     /// Makes a call with each caller, and returns the limits of the nodes that decided.
-    async fn call(&self) -> anyhow::Result<[u32; 3]> {
+    async fn call(&self) -> anyhow::Result<[u64; 3]> {
         let check = check();
         let request = http::get(self.edge.address, "/", &[]);
         let (client, agent, edge) =
@@ -98,7 +98,7 @@ impl Callers {
     }
 
     /// Calls until only the node with this limit decides. No call may fail meanwhile.
-    async fn wait_for_node(&self, limit: u32) -> anyhow::Result<()> {
+    async fn wait_for_node(&self, limit: u64) -> anyhow::Result<()> {
         let mut streak = 0;
         wait::until("calls at one node", TIMEOUT, async || match self.call().await {
             Ok(limits) => {

@@ -21,8 +21,7 @@ const BILLION: u64 = 1_000_000_000;
 
 fn fake() -> Fake {
     let fake = Fake::new().limit("login", 5, YEAR).limit("tokens", 100, YEAR);
-    let fake =
-        fake.limit_64("money", 50 * BILLION, YEAR, Algorithm::FixedWindow).concurrent("jobs", 2);
+    let fake = fake.limit("money", 50 * BILLION, YEAR).concurrent("jobs", 2);
     fake.counts_by("login", &["user"]).counts_by("tokens", &["user"])
 }
 
@@ -67,7 +66,7 @@ fn malformed() -> Vec<Check> {
         inline("Upper"),
         inline(&long(65)),
         inline("burst").burst(1),
-        Inline::new_64("huge", u64::MAX, YEAR),
+        Inline::new("huge", u64::MAX, YEAR),
         Inline::concurrent("slots", 1).burst(1),
         Inline::new("short", 3, Duration::ZERO),
         Inline::new("long", 3, YEAR + Duration::from_secs(1)),
@@ -156,7 +155,8 @@ async fn slots(decider: &impl Decide, check: &Check) -> anyhow::Result<Vec<Strin
     let ticket = reservation.ticket().context("no slot")?.clone();
     ensure!(ticket.ends_after() == Duration::from_secs(25));
     let limit = guard.decision().statuses()[0].limit.as_ref().context("no limit")?;
-    ensure!(limit.is_concurrent && limit.is_hidden && limit.window.is_zero(), "{limit:?}");
+    ensure!(limit.algorithm == Some(Algorithm::Concurrent), "{limit:?}");
+    ensure!(limit.is_hidden && limit.window.is_zero(), "{limit:?}");
     ensure!(reservation.extend(minute).await? == minute);
     ensure!(guard.allowed() && !slots.acquire(check).await?.allowed());
     reservation.commit(1).await?;
@@ -179,13 +179,39 @@ async fn slots(decider: &impl Decide, check: &Check) -> anyhow::Result<Vec<Strin
 /// Spends 11 billion hits of a limit of 50 billion.
 async fn spend_large_numbers(decider: &impl Decide, check: &Check) -> anyhow::Result<()> {
     let checked = decider.check(&check.clone().hits(5 * BILLION)).await?;
-    ensure!(checked.remaining() == Some(u32::MAX));
-    ensure!(checked.remaining_64() == Some(45 * BILLION), "{checked:?}");
+    ensure!(checked.remaining() == Some(45 * BILLION), "{checked:?}");
     let limit = checked.statuses()[0].limit.as_ref().context("no limit")?;
-    ensure!(limit.limit == u32::MAX && [limit.limit_64(), limit.burst_64()] == [50 * BILLION; 2]);
+    ensure!([limit.limit, limit.burst] == [50 * BILLION; 2]);
     let reservation = decider.reserve(&check.clone().hits(20 * BILLION)).await?;
-    ensure!(reservation.decision().remaining_64() == Some(25 * BILLION));
-    ensure!(reservation.commit(6 * BILLION).await?.statuses[0].remaining_64() == 39 * BILLION);
+    ensure!(reservation.decision().remaining() == Some(25 * BILLION));
+    let settled = reservation.commit(6 * BILLION).await?;
+    ensure!(settled.charged == 6 * BILLION && settled.statuses[0].remaining == 39 * BILLION);
+    let peeked = decider.peek(&check.clone().hits(7 * BILLION)).await?;
+    ensure!(peeked.remaining() == Some(32 * BILLION), "{peeked:?}");
+    let batch = decider.check_batch(&[check.clone().hits(8 * BILLION)]).await?;
+    ensure!(batch[0].clone()?.remaining() == Some(31 * BILLION), "{batch:?}");
+    let refunded = decider.refund(&check.clone().hits(8 * BILLION)).await?;
+    ensure!(refunded.remaining() == Some(39 * BILLION), "{refunded:?}");
+    Ok(())
+}
+
+/// A burst and a number of slots that do not fit 32 bits.
+async fn use_large_inline_limits(decider: &impl Decide) -> anyhow::Result<()> {
+    let bucket = Inline::new("large", 5 * BILLION, YEAR).algorithm(Algorithm::TokenBucket);
+    let check = Check::inline(bucket.burst(20 * BILLION)).hits(6 * BILLION);
+    let checked = decider.check(&check).await?;
+    let limit = checked.statuses()[0].limit.as_ref().context("no limit")?;
+    ensure!([limit.limit, limit.burst] == [5 * BILLION, 20 * BILLION], "{limit:?}");
+    ensure!(checked.remaining() == Some(14 * BILLION), "{checked:?}");
+    let check = Check::inline(Inline::concurrent("large", 20 * BILLION)).hits(6 * BILLION);
+    let reservation = decider.reserve(&check).await?;
+    ensure!(
+        reservation.decision().remaining() == Some(14 * BILLION),
+        "{:?}",
+        reservation.decision()
+    );
+    let cancelled = reservation.cancel().await?;
+    ensure!(cancelled.statuses[0].remaining == 20 * BILLION, "{cancelled:?}");
     Ok(())
 }
 
@@ -205,10 +231,10 @@ async fn transcript(decider: &impl Decide) -> anyhow::Result<Vec<String>> {
     for check in [Check::limit("jobs"), Check::inline(Inline::concurrent("jobs", 2))] {
         lines.extend(slots(decider, &check).await?);
     }
-    for check in [Check::limit("money"), Check::inline(Inline::new_64("money", 50 * BILLION, YEAR))]
-    {
+    for check in [Check::limit("money"), Check::inline(Inline::new("money", 50 * BILLION, YEAR))] {
         spend_large_numbers(decider, &check).await?;
     }
+    use_large_inline_limits(decider).await?;
     Ok(lines)
 }
 
@@ -225,7 +251,7 @@ pub(crate) async fn run_suite_at(address: SocketAddr) -> anyhow::Result<()> {
     let money = Check::limit("money");
     let (first, second) = (client.check(&money).await?, stream.check(&money).await?);
     ensure!(first.statuses()[0].limit == second.statuses()[0].limit);
-    ensure!(second.remaining_64() == Some(39 * BILLION - 2), "{second:?}");
+    ensure!(second.remaining() == Some(39 * BILLION - 2), "{second:?}");
     let check = Check::limit("login").value("user", "reset").hits(2);
     ensure!(client.check(&check).await?.allowed());
     let _held = client.reserve(&check).await?;

@@ -18,7 +18,7 @@ descriptors:
 ";
 
 /// Charges a hundred users for each number, and returns the most that one of them has left.
-async fn charge(cluster: &Cluster, hundreds: Range<u32>) -> anyhow::Result<u32> {
+async fn charge(cluster: &Cluster, hundreds: Range<u32>) -> anyhow::Result<u64> {
     let client: Client = builder(&[cluster.nodes()[0].addresses().decide]).build()?;
     let mut most = 0;
     for hundred in hundreds {

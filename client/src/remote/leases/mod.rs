@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use prost::Message as _;
 use tokio::sync::Notify;
+use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::lease::{LeaseId, SLICES_MAX, SliceEntry, SliceTable, Spend};
 use tollgate_core::time::Monotonic;
-use tollgate_proto::large::split;
 use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{LEASED_SUBJECT_BYTES_MAX, NamedLimit, Subject};
 
@@ -30,7 +30,7 @@ pub enum TryCheck {
     /// The hits are spent from a lease.
     Allowed {
         /// Hits left in the lease. The limit has at least this many left.
-        remaining: u32,
+        remaining: u64,
     },
     /// The limit is exhausted.
     Denied {
@@ -87,30 +87,22 @@ impl Leases {
     /// The same, as a whole decision.
     pub(super) fn decide(&self, check: &Check) -> Option<Decision> {
         self.spend(check, |entry, result, now| {
-            let burst = entry.subject.limit.as_ref().map(CountedLimit::burst_64);
+            let burst = entry.subject.limit.as_ref().map(|limit| limit.burst);
             let (remaining, retry_after) = match result {
                 TryCheck::Allowed { remaining } => {
-                    (burst.map_or(remaining.into(), |burst| entry.slice.remaining(burst)), None)
+                    (burst.map_or(remaining, |burst| entry.slice.remaining(burst)), None)
                 }
                 TryCheck::Denied { retry_after } => (0, Some(retry_after)),
                 TryCheck::Undecided => {
                     let hits = check.request.hits.unwrap_or(1);
-                    entry.slice.record_exact(hits, burst.unwrap_or(u32::MAX.into()));
+                    entry.slice.record_exact(hits, burst.unwrap_or(HITS_MAX));
                     return None;
                 }
             };
             let (allowed, limit) = (retry_after.is_none(), entry.subject.limit.clone());
             let reset_after = retry_after.unwrap_or_else(|| entry.slice.reset_after(now));
-            let (remaining, remaining_64) = split(remaining);
-            let statuses = [Status {
-                allowed,
-                limit,
-                remaining,
-                remaining_64,
-                reset_after,
-                quota_mode: false,
-            }]
-            .into();
+            let statuses =
+                [Status { allowed, limit, remaining, reset_after, quota_mode: false }].into();
             let (shadowed, exceeds_limit, delay, local) = (false, false, Duration::ZERO, None);
             Some(Decision { allowed, statuses, retry_after, shadowed, exceeds_limit, delay, local })
         })?
@@ -140,9 +132,7 @@ impl Leases {
             None => self.open(&mut table, hash, subject, now)?,
         };
         let result = match entry.slice.spend(hits, now) {
-            Spend::Allowed { remaining } => {
-                TryCheck::Allowed { remaining: u32::try_from(remaining).unwrap_or(u32::MAX) }
-            }
+            Spend::Allowed { remaining } => TryCheck::Allowed { remaining },
             Spend::Denied { retry_after } => TryCheck::Denied { retry_after },
             Spend::Miss => TryCheck::Undecided,
         };
