@@ -54,9 +54,6 @@ func (c *Client) Check(ctx context.Context, check Check) (Result, error) {
 func (c *Client) decide(ctx context.Context, ask call, check Check, body object) (Result, error) {
 	body["hits"] = cmp.Or(check.Hits, 1)
 	body["subject"] = object{"limits": check.Limits}
-	if len(check.Limits) == 1 && check.Limits[0].Hits == 0 {
-		body["subject"] = object{"limit": check.Limits[0]} // older nodes know only this form
-	}
 	var result Result
 	ask.body, ask.timeoutMax, ask.read = body, idempotencyWindow, result.read
 	cause := c.nodes.do(ctx, ask)

@@ -14,9 +14,11 @@ var daily = Check{Limits: []Limit{{Name: "daily"}}, Hits: 5, FailOpen: true}
 
 func TestRetriedCheckKeepsItsKey(t *testing.T) {
 	m := newMock(t, script{"check": {reject(429, "address_full"), respond(429, `{"verdict":"denied",
-		"retry_after_seconds":1.5,"statuses":[{"remaining":4294967295,"remaining_64":5000000000}]}`)}})
+		"retry_after_seconds":1.5,"statuses":[{"remaining":4294967295,"remaining_64":5000000000,
+		"limit":{"limit":4294967295,"limit_64":6000000000}}]}`)}})
 	r := must(m.client().Check(background, daily))
 	expect(t, "denied false 1.5 5000000000", r.Outcome, r.Proceed, r.RetryAfterSeconds, r.Statuses[0].Remaining)
+	expect(t, "6000000000", r.Statuses[0].Limit)
 	expect(t, "map[content-type:application/json ratelimit:r=1]", r.Response.Headers)
 	expect(t, m.call("check", 0)["idempotency_key"].(string), m.call("check", 1)["idempotency_key"])
 }

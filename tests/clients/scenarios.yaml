@@ -67,9 +67,12 @@
     - {check: {limits: [*messages, *plan], hits: 2, fail_open: true}, json: {outcome: denied, proceed: false}}
     - {check: {limits: [*messages, *plan]}, json: {outcome: allowed, remaining: [97, 0]}}
 
-- name: remaining hits can exceed 32 bits
+- name: numbers can exceed 32 bits
   steps:
-    - {check: {limits: [{name: large, values: {client: $client}}]}, json: {remaining: [9999999999]}}
+    - {check: {limits: [&large {name: large, values: {client: $client}}]}, json: {remaining: [19999999999]}}
+    - {check: {limits: [*large], hits: 5000000000}, json: {remaining: [14999999999]}}
+    - {reserve: {limits: [*large], hits: 7000000000, cost: 6000000000}, json: {outcome: allowed}}
+    - {check: {limits: [*large]}, json: {remaining: [8999999998]}}
 
 - name: an unknown limit never fails open
   steps:

@@ -11,7 +11,7 @@ limits:
   # A sliding window has no boundary that a run could cross.
   plan: {by: [client], limit: 3, window: 1h, algorithm: sliding_window}
   messages: {by: [user], limit: 100, window: 1h, algorithm: sliding_window}
-  large: {by: [client], limit: 10000000000, window: never}
+  large: {by: [client], limit: 20000000000, window: never}
   slot: {by: [client], concurrent: 1}
   paced: {by: [client], rate: 2/s, burst: 1, wait: 30s}
   credits: {by: [client], limit: 10, window: never}

@@ -26,9 +26,7 @@ export async function decide(
   // JSON would turn NaN into null, which costs one hit.
   for (const { hits = 1 } of [options, ...limits])
     if (!Number.isInteger(hits)) throw new TypeError(`hits is ${hits}; give a whole number`);
-  const isSingle = limits.length === 1 && limits[0]?.hits === undefined;
-  const subject = isSingle ? { limit: limits[0] } : { limits };
-  const body = { subject, hits: options.hits, idempotency_key: key };
+  const body = { subject: { limits }, hits: options.hits, idempotency_key: key };
   const deadline = performance.now() + Math.min(transport.timeoutMs, IDEMPOTENCY_MS);
   const { signal } = options;
   const checked = await transport.call(path, body, { ...call, read, deadline, signal });

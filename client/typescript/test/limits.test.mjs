@@ -15,7 +15,8 @@ test("retries share one idempotency key", async (t) => {
   const [first, retry, other] = calls("check");
   assert.deepEqual(first, retry);
   assert.notEqual(first.idempotency_key, other.idempotency_key);
-  assert.deepEqual([first.subject, other.subject], [{ limit: DAILY }, { limits: [DAILY, DAILY] }]);
+  assert.deepEqual(first.subject, { limits: [DAILY] });
+  assert.deepEqual(other.subject, { limits: [DAILY, DAILY] });
 });
 
 test("an outage can fail open", async (t) => {
@@ -77,7 +78,7 @@ test("a body over 1 MiB is refused locally", async (t) => {
 test("half a surrogate pair is replaced", async (t) => {
   const { tollgate, first } = await setup(t, { check: CHECKED });
   await tollgate.check({ ...DAILY, values: { user: "\ud800 \\ud800 \u{10000}" } });
-  assert.equal((await first("check")).subject.limit.values.user, "\ufffd \\ud800 \u{10000}");
+  assert.equal((await first("check")).subject.limits[0].values.user, "\ufffd \\ud800 \u{10000}");
 });
 
 test("a doubtful check is abandoned unless its caller proceeds", async (t) => {

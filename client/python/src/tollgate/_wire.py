@@ -88,8 +88,7 @@ def authorize_body(route: str | None, parts: RequestParts, can_hold: bool) -> di
 
 def check_body(limits: Sequence[Limit], hits: int) -> dict[str, Any]:
     rows = [without_none(vars(limit)) | {"values": strings(limit.values)} for limit in limits]
-    is_single = len(rows) == 1 and "hits" not in rows[0]
-    return keyed(hits=hits, subject={"limit": rows[0]} if is_single else {"limits": rows})
+    return keyed(hits=hits, subject={"limits": rows})
 
 
 def keyed(idempotency_key: object = None, **fields: object) -> dict[str, Any]:
