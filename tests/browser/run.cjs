@@ -225,12 +225,6 @@ async function auditEveryPage(page) {
   );
 }
 
-async function edgeLinkOpensUpstreams(page) {
-  await page.goto(`${origin}/dashboard/#/edge`);
-  await page.locator('nav [href="#/upstreams"][aria-current]').waitFor();
-  await page.locator(state("connected")).waitFor();
-}
-
 async function everyDenialReasonHasLabel(page) {
   const reference = fs.readFileSync(`${__dirname}/../../docs/reference/errors.md`, "utf8");
   const section = reference.split(/^## /m).find((text) => text.startsWith("Denial reasons"));
@@ -303,7 +297,6 @@ visit(async (page, browser) => {
   await auditEveryPage(page);
   await go(page, "Rollouts");
   await steerRollout(page, "Abort", "rolled_back");
-  await edgeLinkOpensUpstreams(page);
   await everyDenialReasonHasLabel(page);
   await countersShowHoldsAndDebt(page);
   await themeIsKept(page);

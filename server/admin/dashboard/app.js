@@ -67,8 +67,6 @@ function show(problem, keepsNotice = false) {
     session.role && `Signed in as ${callerLabel(session.who)} · Role: ${session.role}`,
   );
   if (!session.role) return showSignIn();
-  // Bookmarks may have this released address.
-  if (/^#\/edge\b/.test(location.hash)) history.replaceState(null, "", "#/upstreams");
   const [, named, search] = /^#\/(\w+)\??(.*)/.exec(location.hash) ?? [];
   const name = Object.hasOwn(PAGES, named) ? named : "overview";
   patch(byId("pages"), navigation(name));
