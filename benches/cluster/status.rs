@@ -68,13 +68,14 @@ mod tests {
             serde_json::json!({
                 "group": group, "leader": leader, "state": "follower", "term": 1, "last_index": 0,
                 "committed_index": group, "applied_index": 0, "snapshot_index": 0, "log_bytes": 0,
-                "keys": 0, "bytes": 0, "sessions": 0, "reservations": 0,
+                "keys": 0, "bytes": 0, "sessions": 0, "reservations": 0, "failures_tolerated": 0,
             })
         };
         let groups: Vec<_> = leaders.into_iter().enumerate().map(group).collect();
         serde_json::from_value(serde_json::json!({
             "node": node, "id": "", "cluster": null, "is_whole": true, "members": [],
-            "groups": groups,
+            "groups": groups, "feature_level": 0, "invited": [],
+            "health": tollgate_admin_api::view::ClusterHealth::default(),
             "asked": {
                 "calls": 2, "batches": 1, "resent": 0, "denied_from_memory": 0, "unanswered": 0,
             },

@@ -142,7 +142,7 @@ export interface Balance {
 export interface Usage {
   tier: string | null;
   limits: Quota[];
-  is_cut?: boolean;
+  is_cut: boolean;
   warnings?: string[];
 }
 

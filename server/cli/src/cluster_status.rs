@@ -1,19 +1,17 @@
 //! The text of `tollgate cluster status`.
 
-use tollgate_admin_api::view::{ClusterHealth, ClusterView, GroupView, LayoutView, MemberView};
+use tollgate_admin_api::view::{ClusterView, GroupView, LayoutView, MemberView};
 use tollgate_core::text::counted;
 
 use super::output::{Style, Table, Tone, cell, human_count, human_size, sanitize};
 
-/// Whether a leader, a member or a link is missing. An older node only lists its problems.
+/// Whether a leader, a member or a link is missing.
 pub(super) fn is_degraded(view: &ClusterView) -> bool {
     // After a restore, the other members are only invited.
     if view.invited.len() >= view.members.len() {
         return true;
     }
-    let is_lacking =
-        |health: ClusterHealth| health.members_up < view.members.len() || health.links_cut > 0;
-    !view.is_whole || view.health.map_or(!view.troubles.is_empty(), is_lacking)
+    !view.is_whole || view.health.members_up < view.members.len() || view.health.links_cut > 0
 }
 
 pub(super) fn text(view: &ClusterView, style: &Style) -> String {
@@ -34,9 +32,9 @@ pub(super) fn text(view: &ClusterView, style: &Style) -> String {
     if let Some(layout) = view.layout {
         text.push_str(&format!("replicas    {}\n", layout_text(layout)));
     }
-    if let Some(health) = view.health.filter(|_| view.is_whole) {
-        let [decision, election] =
-            [health.decision_seconds, health.election_seconds].map(milliseconds);
+    if view.is_whole {
+        let decision = milliseconds(view.health.decision_seconds);
+        let election = milliseconds(view.health.election_seconds);
         text.push_str(&format!(
             "network     {decision} latency per exact decision; election timeout {election}\n"
         ));
@@ -57,26 +55,23 @@ fn summary(view: &ClusterView, style: &Style) -> String {
     if view.cluster.is_none() {
         return style.tone(Tone::Bad, "not bootstrapped: waiting for all members to start");
     }
-    let up = view
-        .health
-        .map(|health| format!("{} of {} members up", health.members_up, view.members.len()));
-    let margin = view.health.map(|health| match health.failures_tolerated {
-        0 => "tolerates no further failure".to_owned(),
-        count => format!("tolerates {}", counted(count, "member failure")),
-    });
-    let (tone, state, detail) = match (view.is_whole, is_degraded(view)) {
-        (false, _) if view.groups.iter().all(|group| group.leader.is_some()) => {
-            (Tone::Bad, "unavailable", None)
+    let up = format!("{} of {} members up", view.health.members_up, view.members.len());
+    if !view.is_whole {
+        let state = style.tone(Tone::Bad, "unavailable");
+        if view.groups.iter().all(|group| group.leader.is_some()) {
+            return format!("{state}: {up}");
         }
-        (false, _) => {
-            (Tone::Bad, "unavailable", Some("a Raft group has no reachable leader".to_owned()))
-        }
-        (true, true) => (Tone::Bad, "degraded", margin),
-        (true, false) => (Tone::Good, "healthy", margin),
+        return format!("{state}: {up}, a Raft group has no reachable leader");
+    }
+    let state = if is_degraded(view) {
+        style.tone(Tone::Bad, "degraded")
+    } else {
+        style.tone(Tone::Good, "healthy")
     };
-    let details = up.into_iter().chain(detail).collect::<Vec<_>>().join(", ");
-    let colon = if details.is_empty() { "" } else { ": " };
-    format!("{}{colon}{details}", style.tone(tone, state))
+    match view.health.failures_tolerated {
+        0 => format!("{state}: {up}, tolerates no further failure"),
+        count => format!("{state}: {up}, tolerates {}", counted(count, "member failure")),
+    }
 }
 
 pub(super) fn layout_text(layout: LayoutView) -> String {
@@ -98,8 +93,7 @@ fn members_table(members: &[MemberView], has_layout: bool, style: &Style) -> Str
         Table::new(&["=MEMBER", "ADDRESS", "LEADER OF", "ID", "STATE", ">ROUND TRIP", zone]);
     for MemberView { name, id, address, leads, state, round_trip_seconds, zone, leaving } in members
     {
-        let state =
-            state.as_ref().map(|it| if *leaving { format!("{it}, leaving") } else { it.clone() });
+        let state = if *leaving { format!("{state}, leaving") } else { state.clone() };
         let leads: Vec<_> = leads.iter().map(u32::to_string).collect();
         let leads = (!leads.is_empty()).then(|| leads.join(", "));
         table.row([
@@ -107,7 +101,7 @@ fn members_table(members: &[MemberView], has_layout: bool, style: &Style) -> Str
             address.clone(),
             cell(leads),
             cell(id.clone()),
-            cell(state),
+            state,
             cell(round_trip_seconds.map(milliseconds)),
             cell(zone.clone()),
         ]);
@@ -155,7 +149,7 @@ fn groups_table(groups: &[GroupView], has_layout: bool, style: &Style) -> String
             group.sessions.to_string(),
             group.reservations.to_string(),
             cell(group.state_hash.clone()),
-            cell(group.failures_tolerated.map(|count| count.to_string())),
+            group.failures_tolerated.to_string(),
             match group.moving_to.is_empty() {
                 true => group.replicas.join(", "),
                 false => format!("{} -> {}", group.replicas.join(", "), group.moving_to.join(", ")),
@@ -167,7 +161,7 @@ fn groups_table(groups: &[GroupView], has_layout: bool, style: &Style) -> String
 
 #[cfg(test)]
 mod tests {
-    use tollgate_admin_api::view::GatewayView;
+    use tollgate_admin_api::view::{ClusterHealth, GatewayView};
 
     use super::*;
 
@@ -191,7 +185,7 @@ mod tests {
             id: Some("00000000000000aa".to_owned()),
             address: format!("{name}:7600"),
             leads,
-            state: Some("up".to_owned()),
+            state: "up".to_owned(),
             round_trip_seconds: Some(0.035),
             ..MemberView::default()
         };
@@ -200,7 +194,7 @@ mod tests {
             id: "00000000000000aa".to_owned(),
             cluster: Some("c0ffee".to_owned()),
             is_whole: leader.is_some(),
-            health: Some(ClusterHealth { members_up: 2, ..ClusterHealth::default() }),
+            health: ClusterHealth { members_up: 2, ..ClusterHealth::default() },
             troubles: leader.is_none().then(|| "a and b are gone".to_owned()).into_iter().collect(),
             members: vec![member("a", vec![]), member("b", vec![0, 1])],
             feature_level: 2,
@@ -232,7 +226,7 @@ mod tests {
         (view.members[0].zone, view.members[0].leaving) = (Some("east".to_owned()), true);
         let group = &mut view.groups[1];
         (group.replicas, group.moving_to) = (vec!["a".to_owned()], vec!["b".to_owned()]);
-        group.failures_tolerated = Some(1);
+        group.failures_tolerated = 1;
         let text = text(&view, &Style::default());
         for part in
             ["up, leaving", "east", "1  a -> b", "3 of each counter; rebalancing, 5 moves left"]

@@ -189,7 +189,7 @@ fn node_text(node: &NodeView, style: &Style) -> String {
 }
 
 fn member_text(member: &MemberView, style: &Style) -> String {
-    let state = member.state.as_deref().unwrap_or_default().replace('_', " ");
+    let state = member.state.replace('_', " ");
     let state = style.tone(if state == "up" { Tone::Good } else { Tone::Bad }, sanitize(&state));
     format!(
         "member    {}: {state}{}\n",

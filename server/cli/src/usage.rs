@@ -7,11 +7,8 @@ use tollgate_admin_api::view::{Usage, UsageRow};
 use super::client::{AdminClient, Watch};
 use super::error::CliResult;
 use super::exit::Exit;
-use super::output::{Cell, Style, Table, Tone, cell, countdown, print_warnings, sanitize, window};
+use super::output::{Cell, Style, Table, Tone, cell, countdown, sanitize, window};
 use super::usage_history::HistoryArgs;
-
-/// The most rows of one limit that a node without pages returns.
-const OLD_ROWS_MAX: usize = 1_000;
 
 const AFTER_HELP: &str = "\
 Without `--client` or `--user`, the command lists all clients and users that
@@ -77,21 +74,10 @@ impl UsageArgs {
             after: self.after.clone(),
         };
         let names = |usage: &Usage| usage.limits.iter().map(|row| row.limit.clone()).collect();
-        let usage = self.reach.list(self.watch, &op, "", names, text)?.read()?;
-        print_warnings(&old_node_warning(&usage));
+        // JSON is printed unread, but a list that does not say whether it is cut must not succeed.
+        self.reach.list(self.watch, &op, "", names, text)?.read()?;
         Ok(Exit::Success)
     }
-}
-
-/// Older nodes cut the list without saying so.
-fn old_node_warning(usage: &Usage) -> Option<String> {
-    let mut limits = usage.limits.chunk_by(|one, other| one.limit == other.limit);
-    let full = limits.find(|rows| usage.is_cut.is_none() && rows.len() >= OLD_ROWS_MAX)?;
-    Some(format!(
-        "the list may be incomplete because this node's version returns at most {OLD_ROWS_MAX} \
-         counters of limit `{}`; list all with `tollgate counters find --domain tollgate`",
-        full.first()?.limit
-    ))
 }
 
 fn text(usage: &Usage, style: &Style) -> String {
@@ -151,8 +137,10 @@ fn text(usage: &Usage, style: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
 
     use super::*;
+    use crate::output::JsonOutput;
 
     #[test]
     fn columns_follow_the_kinds_of_limit() {
@@ -179,13 +167,9 @@ mod tests {
     }
 
     #[test]
-    fn full_list_of_older_node_warns() {
-        for (rows, is_cut, warns) in
-            [(1_000, None, true), (999, None, false), (1_000, Some(false), false)]
-        {
-            let usage =
-                Usage { limits: vec![UsageRow::default(); rows], is_cut, ..Usage::default() };
-            assert_eq!(old_node_warning(&usage).is_some(), warns, "{rows} {is_cut:?}");
-        }
+    fn list_without_is_cut_is_refused() {
+        let read = |json| JsonOutput::from_value(&json).unwrap().read::<Usage>();
+        assert!(read(json!({"limits": [], "is_cut": true})).unwrap().is_cut);
+        assert!(read(json!({"limits": []})).is_err());
     }
 }

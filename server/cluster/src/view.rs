@@ -30,13 +30,13 @@ pub(super) fn cluster(ledger: &ReplicatedLedger, with_hashes: bool) -> ClusterVi
         id: format!("{:016x}", status.id),
         cluster: status.cluster.map(|cluster| cluster.to_string()),
         troubles,
-        health: Some(ClusterHealth {
+        health: ClusterHealth {
             members_up: up,
             links_cut,
             failures_tolerated: failures_tolerated(&status).saturating_sub(links_cut),
             election_seconds: status.election.as_secs_f64(),
             decision_seconds: status.decision_time.as_secs_f64(),
-        }),
+        },
         is_whole: !ledger.is_fenced()
             && !groups.is_empty()
             && groups.iter().all(|group| group.leader.is_some()),
@@ -92,7 +92,7 @@ fn members(status: &ClusterStatus, groups: &[GroupView]) -> Vec<MemberView> {
             leads: leads.map(|group| group.group).collect(),
             id: Some(format!("{:016x}", member.id)),
             address: member.address.clone(),
-            state: Some(state.to_owned()),
+            state: state.to_owned(),
             round_trip_seconds: member.round_trip.map(|time| time.as_secs_f64()),
             zone: status.layout.as_ref().and_then(|layout| layout.zones.get(&name).cloned()),
             leaving: status.layout.as_ref().is_some_and(|layout| layout.leaving.contains(&name)),
@@ -118,7 +118,7 @@ fn group(
         group: status.id,
         leader: status.leader.clone(),
         state: status.state.to_owned(),
-        failures_tolerated: Some(spare_voters(cluster, status)),
+        failures_tolerated: spare_voters(cluster, status),
         replicas: replicas.into_iter().collect(),
         moving_to: moving_to.cloned().collect(),
         stalled_to: status.stalled.clone(),

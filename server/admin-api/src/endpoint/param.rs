@@ -112,7 +112,8 @@ impl Param {
 }
 
 /// The type of a parameter: `String` in the path, and `Option<String>`, `bool` or `usize` in the
-/// query. `None`, `false` and 0 are not sent, because older nodes reject unknown parameters.
+/// query. `None`, `false` and 0 are not sent, because a node of the previous release rejects a
+/// parameter that was added since.
 pub(crate) trait Value {
     const KIND: Kind = Kind::Text;
     const IS_IN_PATH: bool = false;

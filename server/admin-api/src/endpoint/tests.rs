@@ -65,7 +65,7 @@ fn body_errors_list_fields_without_secrets() {
     error::<op::SetClock>("", r#"{"to": 1}"#);
 }
 
-/// Older nodes reject unknown names, and null would remove a client's setting.
+/// The previous release rejects names added since, and null would remove a client's setting.
 #[test]
 fn unset_values_are_not_sent() {
     let reset = op::ResetCounter { key: "a/b".to_owned(), release: false, dry_run: false };

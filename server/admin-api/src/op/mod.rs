@@ -1,8 +1,8 @@
 //! Every operation of the admin API with its body, in one file for each resource.
 //!
 //! Routing, parsing, roles, the OpenAPI document and the command line's calls follow from these
-//! declarations. `endpoint/declare.rs` has their syntax. Older nodes reject unknown fields, so a
-//! field that is added to a released body needs `skip_serializing_if`.
+//! declarations. `endpoint/declare.rs` has their syntax. A node of the previous release rejects
+//! unknown fields, so a field that is added to a body needs `skip_serializing_if`.
 
 mod backup;
 mod blocks;

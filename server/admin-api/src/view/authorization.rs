@@ -39,7 +39,8 @@ pub struct ExplainInput {
 }
 
 /// The parts of an identity that select a caller's counters, quotas and permissions.
-// Members exchange it in their activity, and reject unknown fields: send none to older members.
+// Members exchange it in their activity, and reject unknown fields. So do not set a new field while
+// the previous release can be a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
@@ -110,7 +111,6 @@ pub struct ExplainedRequest {
     /// The matching route.
     pub route: Option<String>,
     /// The edge's action for allowed requests on this route. Null if the route has none.
-    #[serde(default)]
     pub edge: Option<String>,
     /// The upstream that the edge would forward the request to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -143,7 +143,6 @@ pub struct ExplainedRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<BlockRow>,
     /// The counters of those limits, and whether each would allow the request.
-    #[serde(default)]
     pub counters: Vec<MetCounter>,
     /// The headers that the upstream would receive.
     #[serde(rename = "told")]

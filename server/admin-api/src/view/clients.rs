@@ -154,10 +154,8 @@ pub struct UsageTotal {
     /// The labels in the client's record now.
     pub labels: BTreeMap<String, String>,
     /// The quota or starting balance at that hit. Null if it was unlimited, or is unknown.
-    #[serde(default)]
     pub quota: Option<u64>,
     /// The part of `used` that was estimated, because the response did not report its cost.
-    #[serde(default)]
     pub estimated: u64,
 }
 

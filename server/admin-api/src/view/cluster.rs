@@ -15,19 +15,16 @@ pub struct ClusterView {
     /// Whether this node knows a leader for every Raft group and is not fenced, so that every counter
     /// can be charged.
     pub is_whole: bool,
-    /// How many members are up, and how long the network takes. Absent from older nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub health: Option<ClusterHealth>,
+    /// How many members are up, and how long the network takes.
+    pub health: ClusterHealth,
     /// Messages that describe missing leaders or unreachable members, with remedies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<String>,
     /// The members, sorted by name.
     pub members: Vec<MemberView>,
     /// The feature level that all members support. Zero until the cluster has bootstrapped.
-    #[serde(default)]
     pub feature_level: u32,
     /// Names that may join as members.
-    #[serde(default)]
     pub invited: Vec<String>,
     /// The Raft groups, sorted by number. Group 0 stores the membership, and the others store
     /// counters.
@@ -97,9 +94,8 @@ pub struct MemberView {
     pub address: String,
     /// The Raft groups that the member leads.
     pub leads: Vec<u32>,
-    /// `up`, `down` (no response to this node), `unready` or `disk_fault`. Absent from older nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub state: Option<String>,
+    /// `up`, `down` (no response to this node), `unready` or `disk_fault`.
+    pub state: String,
     /// The round trip from this node. Absent for this node and for a member that is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_trip_seconds: Option<f64>,
@@ -122,7 +118,7 @@ pub struct GroupView {
     /// This node's Raft state: `leader`, `follower`, `candidate`, `learner`, or `remote` if it has
     /// no replica.
     pub state: String,
-    /// The members that vote in the group. Absent from older nodes.
+    /// The members that vote in the group. Absent if this node knows none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replicas: Vec<String>,
     /// The members that the replicas are moving to. Absent if they are not moving.
@@ -131,10 +127,8 @@ pub struct GroupView {
     /// The members to which a recent move made no progress. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stalled_to: Vec<String>,
-    /// How many more of `replicas` can fail before the group loses its quorum. Absent from older
-    /// nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failures_tolerated: Option<usize>,
+    /// How many more of `replicas` can fail before the group loses its quorum.
+    pub failures_tolerated: usize,
     /// The current Raft term.
     pub term: u64,
     /// The index of the last entry in this node's log.

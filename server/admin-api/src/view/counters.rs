@@ -30,16 +30,13 @@ pub struct CounterRow {
     pub remaining: Option<u64>,
     /// Hits that reservations and running requests hold now. For a concurrency limit: the slots in
     /// flight.
-    #[serde(default)]
     pub held: u64,
     /// The IDs of the reservations that hold hits: the ten that expire first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reservations: Vec<String>,
     /// Hits that leases hold now.
-    #[serde(default)]
     pub leased: u64,
     /// Leased hits whose holders have stopped renewing.
-    #[serde(default)]
     pub stranded: u64,
     /// The ten largest leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

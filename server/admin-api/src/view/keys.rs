@@ -28,16 +28,12 @@ pub struct KeyRow {
     /// Quotas that override named limits for this key, such as `{"plan": "500/m", "streams": "16"}`.
     pub limits: BTreeMap<String, String>,
     /// Notes for operators and expressions.
-    #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// The networks from which the key is accepted. If empty, all.
-    #[serde(default)]
     pub allow_from: Vec<String>,
     /// The minute of the last recorded use. Null if none is recorded.
-    #[serde(default)]
     pub last_used_at: Option<String>,
     /// Whether the key has no recorded use, although uses have been recorded since its creation.
-    #[serde(default)]
     pub is_never_used: bool,
     /// `active`, `suspended` or `revoked`.
     pub status: String,
@@ -194,10 +190,8 @@ pub struct Usage {
     pub tier: Option<String>,
     /// One row for each counter of each named limit that counts by this client or user.
     pub limits: Vec<UsageRow>,
-    /// Whether more rows match than were returned. Absent in responses of older nodes, which return
-    /// at most 1,000 rows for each limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub is_cut: Option<bool>,
+    /// Whether more rows match than were returned.
+    pub is_cut: bool,
     /// The value of `after` for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
@@ -240,7 +234,6 @@ pub struct UsageRow {
     #[cfg_attr(feature = "schema", schemars(!flatten, with = "Option<u32>"))]
     pub burst: Option<u64>,
     /// Hits that reservations and leases hold. They are neither counted nor left.
-    #[serde(default)]
     pub held: u64,
     /// Whether the limit or the node is in shadow mode, which allows hits over the limit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -139,7 +139,6 @@ pub struct ConfigView {
     /// The reason the latest configuration was rejected.
     pub failure: Option<String>,
     /// Active settings that are unsafe or have no effect, one sentence each.
-    #[serde(default)]
     pub warnings: Vec<String>,
     /// The number of domains.
     pub domains: usize,
@@ -185,13 +184,10 @@ pub struct LedgerView {
     /// Operations rejected because the store was full and no counter could be evicted.
     pub refused: u64,
     /// The number of durable counters, which `keys` omits.
-    #[serde(default)]
     pub durable: usize,
     /// The maximum number of durable counters.
-    #[serde(default)]
     pub durable_max: usize,
     /// The memory of the durable counters.
-    #[serde(default)]
     pub durable_bytes: usize,
 }
 

@@ -161,10 +161,12 @@ fn add_edge(
 ) {
     let KnownEdge { info, status, updated, closed_at } = edge;
     let is_silent = now.since(updated) > EDGE_SILENCE_MAX;
-    let error = match (closed_at, &status) {
-        (Some(_), _) => Some("the standalone edge disconnected from this node"),
-        (None, Some(_)) => is_silent.then_some("the edge stopped reporting its status"),
-        (None, None) => is_silent.then_some("the edge's version is too old to report its status"),
+    let error = if closed_at.is_some() {
+        Some("the standalone edge disconnected from this node")
+    } else if is_silent {
+        Some("the edge stopped reporting its status")
+    } else {
+        None
     };
     let status = status.filter(|_| error.is_none() && query.shows(Topic::Upstreams));
     if let Some(Ok(status)) = status.map(|json| serde_json::from_slice(&json)) {

@@ -152,10 +152,6 @@ fn add_limit(sum: &mut LimitTraffic, other: &mut LimitTraffic) {
 fn add_counter(sum: &mut NearCounter, other: &mut NearCounter) {
     sum.remaining = sum.remaining.min(other.remaining);
     sum.denied_recently |= other.denied_recently;
-    if sum.domain.is_none() {
-        // An older member sends neither.
-        (sum.domain, sum.entries) = (other.domain.take(), std::mem::take(&mut other.entries));
-    }
     add_to(&mut sum.over, other.over);
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tollgate_admin_api::view::{ClusterView, GatewayView};
+use tollgate_admin_api::view::{ClusterHealth, ClusterView, GatewayView};
 use tollgate_raft::backup::Source;
 use tollgate_raft::node::{ChangeError, ClusterChange, Inspection};
 
@@ -31,7 +31,7 @@ impl ClusterAdmin for FakeCluster {
             id: "1".to_owned(),
             cluster: None,
             is_whole: false,
-            health: None,
+            health: ClusterHealth::default(),
             troubles: Vec::new(),
             members: Vec::new(),
             feature_level: 0,

@@ -146,7 +146,7 @@ fn usage_pages_list_every_counter_once() {
     let (mut rows, mut query, mut warnings) = (Vec::new(), "tier=large".to_owned(), Vec::new());
     loop {
         let page = usage::page(fixture.api.counters(), with_query(&query), 10).block_on().unwrap();
-        assert_eq!(page.is_cut, Some(page.next.is_some()));
+        assert_eq!(page.is_cut, page.next.is_some());
         rows.extend(page.limits.into_iter().map(|row| (row.of, row.number)));
         warnings.extend(page.warnings);
         let Some(next) = page.next else { break };

@@ -255,7 +255,7 @@ async fn live_usage(
     after: Option<Key>,
     rows: usize,
 ) -> Result<Usage, DecideError> {
-    let mut usage = Usage { is_cut: Some(false), ..Usage::default() };
+    let mut usage = Usage::default();
     if selections.is_empty() {
         return Ok(usage);
     }
@@ -291,7 +291,7 @@ async fn live_usage(
                  counters find --domain {NAMED_DOMAIN}` shows them"
         )
     }));
-    Ok(Usage { is_cut: Some(page.next.is_some()), next: page.next, ..usage })
+    Ok(Usage { is_cut: page.next.is_some(), next: page.next, ..usage })
 }
 
 impl<'a> Selection<'a> {

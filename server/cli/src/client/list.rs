@@ -137,7 +137,7 @@ impl ListRequest {
         for _ in 1..PAGES_MAX {
             let Some(after) = state.next.as_deref().filter(|_| wanted > 0) else { break };
             page = match get(&self.target(Some(after), wanted.min(size))) {
-                // An older node refuses a large page, and a slow link may not carry it in time.
+                // A slow link may not carry a large page in time.
                 Err(_) if wanted.min(size) > ROWS_MAX => {
                     size = ROWS_MAX;
                     continue;
@@ -154,7 +154,6 @@ impl ListRequest {
         Ok((page.with_items(self.field, &rows)?, state))
     }
 
-    /// Older nodes reject `after` where they have no pages, so it is sent only if it is set.
     fn target(&self, after: Option<&str>, rows: usize) -> String {
         let mut target = self.target.clone();
         if self.page_max.is_some() {
@@ -240,7 +239,7 @@ mod tests {
 
     #[test]
     fn scanned_list_takes_the_largest_pages() {
-        for (node_max, expected) in [
+        for (link_max, expected) in [
             (20_000, &[1_000, 20_000, 20_000, 20_000][..]),
             (1_000, &[1_000, 20_000, 1_000, 1_000, 1_000]),
         ] {
@@ -248,8 +247,8 @@ mod tests {
             let get = |target: &str| {
                 let size: usize = target.split(['=', '&']).nth(1).unwrap().parse().unwrap();
                 sizes.push(size);
-                if size > node_max {
-                    return Err(CliError::new(Cause::Usage, "too large", next::OWN_HELP));
+                if size > link_max {
+                    return Err(CliError::new(Cause::NoResponse, "too slow", next::STATUS));
                 }
                 JsonOutput::from_value(&pages.next().unwrap())
             };

@@ -195,7 +195,7 @@ fn check_status(status: StatusCode, body: Bytes, target: &str) -> Result<JsonOut
         return Ok(JsonOutput::from_wire(body));
     }
     let (message, is_agent) = match serde_json::from_slice::<ErrorBody>(&body) {
-        Ok(refusal) => (sanitize(&refusal.message), refusal.error == "agent"),
+        Ok(refusal) => (refusal_text(&refusal), refusal.error == "agent"),
         Err(_) => (format!("the node responded with HTTP status {status}"), false),
     };
     let list = LISTS.iter().find(|(path, _)| target.starts_with(path)).map(|(_, next)| *next);
@@ -211,6 +211,16 @@ fn check_status(status: StatusCode, body: Bytes, target: &str) -> Result<JsonOut
         _ => next::STATUS,
     };
     Err(CliError::new(Cause::HttpStatus(status), message, next))
+}
+
+/// The node's message. A command sends only declared paths and names, so a node that does not know
+/// one probably has an older version.
+fn refusal_text(refusal: &ErrorBody) -> String {
+    let message = sanitize(&refusal.message);
+    if refusal.error == "not_found" || message.starts_with("unknown query parameter") {
+        return format!("{message}; if the node is older than this command, upgrade it");
+    }
+    message
 }
 
 /// Maps a transport failure to a CLI error.

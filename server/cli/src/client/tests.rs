@@ -223,3 +223,18 @@ fn every_broken_exchange_has_its_code() {
         assert_eq!(failure.exit(), exit, "{failure}");
     }
 }
+
+#[test]
+fn unknown_names_suggest_an_upgrade() {
+    for (error, message, suggests) in [
+        ("not_found", "unknown path `/v1/new`", true),
+        ("bad_request", "unknown query parameter `new`", true),
+        ("bad_request", "invalid `limit`", false),
+        ("no_key", "no API key has this ID", false),
+    ] {
+        let body = serde_json::json!({"error": error, "message": message});
+        let text = refusal_text(&serde_json::from_value(body).unwrap());
+        assert!(text.starts_with(message), "{text}");
+        assert_eq!(text.contains("upgrade"), suggests, "{text}");
+    }
+}

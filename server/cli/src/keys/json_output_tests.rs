@@ -89,7 +89,7 @@ fn revocations_and_usage_have_their_fields() {
         user: some(),
         tier: some(),
         limits: vec![row],
-        is_cut: Some(true),
+        is_cut: true,
         next: some(),
         warnings: vec![text()],
     };

@@ -104,8 +104,10 @@ fn write_json(to: &mut Vec<u8>, value: &impl Serialize) -> Result<(), CliError> 
 }
 
 fn parse_error(error: &impl fmt::Display) -> CliError {
-    let message =
-        format!("cannot parse the node's response: {error}; the node may run another version");
+    let message = format!(
+        "cannot parse the node's response: {error}; the node may run another version, so upgrade \
+         it, or run this command with the node's own binary"
+    );
     CliError::new(Cause::Other, message, next::RAW_JSON)
 }
 
