@@ -118,16 +118,16 @@ limits:
 tiers:
   pro: {{plan: 900000000/s}}
 routes:
-  - {{id: public, match: {{path: /public/*}}, require: none}}
-  - {{id: orders, match: {{path: /orders/*}}, require: corp}}
+  - {{id: public, match: {{path: /public/*}}, auth: none}}
+  - {{id: orders, match: {{path: /orders/*}}, auth: corp}}
   - id: invoices
     match: {{path: /invoices/*}}
-    require: corp
+    auth: corp
     allow: \"'admin' in identity.roles || request.method == 'GET'\"
-  - {{id: keyed, match: {{path: /keyed/*}}, require: keys, limits: [plan, per-ip, all]}}
+  - {{id: keyed, match: {{path: /keyed/*}}, auth: keys, limits: [plan, per-ip, all]}}
   - id: planned
     match: {{path: /planned/*}}
-    require: corp
+    auth: corp
     allow: \"'admin' in identity.roles || request.method == 'GET'\"
     limits: [plan]
 "

@@ -83,8 +83,12 @@ pub(crate) async fn start_cluster(
 }
 
 fn node(workers: NonZeroUsize, sections: &str) -> NodeSpec {
-    let decide = "decide: {address: '127.0.0.1:0', permissions: [lease, agent]}";
-    NodeSpec::new(workers, decide, &format!("ledger: {{keys_max: {KEYS_MAX}}}\n{sections}"))
+    let decide = "grpc: {address: '127.0.0.1:0', permissions: [lease, agent]}";
+    NodeSpec::new(
+        workers,
+        decide,
+        &format!("counter_store: {{max_counters: {KEYS_MAX}}}\n{sections}"),
+    )
 }
 
 /// Waits until every group has one leader that all nodes know of.

@@ -25,21 +25,21 @@ limits:
 routes:
   - id: web
     match: {{path: '/web/:id'}}
-    require: none
+    auth: none
     limits: [all]
     cors: {{origins: ['https://shop.example']}}
     request_headers: {{remove: [referer], set: {{x-order: '{{:id}}'}}}}
     response_headers: {{remove: [server]}}
     upstream: {{service: origin, path: {TYPICAL_PATH}, circuit_breaker: {{error_percent: 50}}}}
-  - {{id: zip, match: {{path: /zip}}, require: none, compression: {{}}, upstream: {{service: origin, path: {TYPICAL_PATH}}}}}
-  - {{id: upload, match: {{path: /upload}}, require: none, upstream: {{service: origin}}}}
+  - {{id: zip, match: {{path: /zip}}, auth: none, compression: {{}}, upstream: {{service: origin, path: {TYPICAL_PATH}}}}}
+  - {{id: upload, match: {{path: /upload}}, auth: none, upstream: {{service: origin}}}}
   - id: json
     match: {{path: /edit}}
-    require: none
+    auth: none
     request_body: {{set: {{/source: edge}}}}
     response_body: {{wrap: /data}}
     upstream: {{service: origin, path: {TYPICAL_PATH}}}
-  - {{id: grpc, match: {{path: /grpc/*}}, require: none, upstream: {{service: grpc}}}}
+  - {{id: grpc, match: {{path: /grpc/*}}, auth: none, upstream: {{service: grpc}}}}
 "
     );
     let edge = format!("{DECIDE}, edge: {{address: '127.0.0.1:0', trusted_proxies: [127.0.0.1]}}");

@@ -16,9 +16,9 @@ use crate::load::process::ServerProcess;
 /// A route that [`edge`] can be extended with.
 pub(crate) const COMPOSED_ROUTE: &str = "  - id: composed
     match: {path: /composed}
-    require: none
+    auth: none
     compose:
-      legs:
+      requests:
         - {name: a, service: origin, path: /open/a}
         - {name: b, service: origin, path: /open/b}
         - {name: c, service: origin, path: /open/c}
@@ -36,14 +36,14 @@ pub(crate) fn edge(
         "upstreams:
   origin: {{endpoints: [\"{upstream}\"]}}
 routes:
-  - {{id: open, match: {{path: /open/*}}, require: none, upstream: {{service: origin}}}}
+  - {{id: open, match: {{path: /open/*}}, auth: none, upstream: {{service: origin}}}}
   - id: orders
     match: {{path: /orders/*}}
-    require: corp
+    auth: corp
     limits: [plan, per-ip, all]
     upstream: {{service: origin}}
-  - {{id: keyed, match: {{path: /keyed/*}}, require: keys, limits: [plan, per-ip, all], upstream: {{service: origin}}}}
-  - {{id: spent, match: {{path: /spent/*}}, require: none, limits: [rare], upstream: {{service: origin}}}}
+  - {{id: keyed, match: {{path: /keyed/*}}, auth: keys, limits: [plan, per-ip, all], upstream: {{service: origin}}}}
+  - {{id: spent, match: {{path: /spent/*}}, auth: none, limits: [rare], upstream: {{service: origin}}}}
 "
     );
     Ok(NodeSpec { listener: "edge", ..node(issuer, &edge, &routes)? })
@@ -79,8 +79,8 @@ routes:
 /// A node that a proxy calls twice per request: for authorization and for rate limits.
 pub(crate) fn decision_node(issuer: &Issuer) -> anyhow::Result<NodeSpec> {
     let routes = "routes:
-  - {id: open, match: {path: /open/*}, require: none}
-  - {id: orders, match: {path: /orders/*}, require: corp}
+  - {id: open, match: {path: /open/*}, auth: none}
+  - {id: orders, match: {path: /orders/*}, auth: corp}
 ";
     node(issuer, DECIDE, routes)
 }

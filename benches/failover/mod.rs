@@ -19,7 +19,7 @@ use crate::load::report::Report;
 
 const LIMITS: &str = "domain: unused\ndescriptors: [{key: unused}]\n";
 
-const SECTIONS: &str = "ledger: {keys_max: 4000000, bytes_max: 1GiB}\n\
+const SECTIONS: &str = "counter_store: {max_counters: 4000000, max_size: 1GiB}\n\
                         limits: {many: {by: [client], limit: 1000000000, window: 365d}}";
 
 /// Measures the time without decisions when a node is killed or leadership is transferred, and the

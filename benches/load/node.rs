@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use super::process::{START_TIME_MAX, ServerProcess};
 
 /// The decide listener on a free port.
-pub(crate) const DECIDE: &str = "decide: {address: '127.0.0.1:0'}";
+pub(crate) const DECIDE: &str = "grpc: {address: '127.0.0.1:0'}";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Binary {
@@ -42,7 +42,7 @@ impl NodeSpec {
     /// A node with these sections, and these listeners in addition to `http` and `admin`.
     pub(crate) fn new(workers: NonZeroUsize, listeners: &str, sections: &str) -> Self {
         let config = format!(
-            "node: {{workers: {workers}, drain_notice: 0s}}
+            "node: {{workers: {workers}, shutdown_delay: 0s}}
 listeners: {{{listeners}, http: {{address: '127.0.0.1:0'}}, admin: {{address: '127.0.0.1:0'}}}}
 telemetry: {{log_format: json}}
 {sections}"

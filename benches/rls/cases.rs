@@ -36,7 +36,7 @@ const MANY_KEYS: u32 = 100_000;
 
 /// A node with the cases' limits. It has room for twice the keys of any case, so none is evicted.
 pub(crate) fn node(workers: NonZeroUsize) -> NodeSpec {
-    let sections = "ledger: {keys_max: 2000000}\nratelimit_files: [limits.yaml]\n";
+    let sections = "counter_store: {max_counters: 2000000}\nratelimit_files: [limits.yaml]\n";
     NodeSpec { files: &[("limits.yaml", LIMITS)], ..NodeSpec::new(workers, DECIDE, sections) }
 }
 
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn config_sets_workers_and_limits() {
         let NodeSpec { config, files, .. } = node(NonZeroUsize::new(3).unwrap());
-        let start = "node: {workers: 3, drain_notice: 0s}\nlisteners: {decide: {";
+        let start = "node: {workers: 3, shutdown_delay: 0s}\nlisteners: {grpc: {";
         assert!(config.starts_with(start), "{config}");
         assert!(config.contains(&format!("\nratelimit_files: [{}]\n", files[0].0)), "{config}");
     }

@@ -23,7 +23,7 @@ const CASES: [&str; 4] = ["idle", "members", "threads", "large"];
 const LIMITS: &str = "domain: unused\ndescriptors: [{key: unused}]\n";
 
 /// Room for ten million counters in groups that fill unevenly.
-const SECTIONS: &str = "ledger: {keys_max: 11000000, bytes_max: 2GiB}\n\
+const SECTIONS: &str = "counter_store: {max_counters: 11000000, max_size: 2GiB}\n\
                         limits: {many: {by: [client], limit: 1000000000, window: 365d}}";
 
 /// Measures idle clusters, nine members beside three, the threads of a member, and a large store.

@@ -13,12 +13,12 @@ providers:
 requirements:
   somebody: {any: [corp, mesh], allow_missing: true}
 routes:
-  - {id: open, match: {path: /open/*}, require: none}
-  - {id: own, match: {path: /own/*}, require: corp}
-  - {id: optional, match: {path: /optional/*}, require: somebody}
-  - {id: mesh, match: {path: /mesh/*}, require: mesh}
-  - {id: behind, match: {path: /behind/*}, require: behind}
-  - {id: shut, match: {path: /shut/*}, require: deny}
-  - {id: scoped, match: {path: /scoped/*}, require: corp, scopes: [write]}
-  - {id: admin, match: {path: /admin/*}, require: corp, allow: "'admin' in identity.roles"}
-  - {id: hosted, match: {hosts: ["*.shop"], path: /hosted, methods: [GET]}, require: none}
+  - {id: open, match: {path: /open/*}, auth: none}
+  - {id: own, match: {path: /own/*}, auth: corp}
+  - {id: optional, match: {path: /optional/*}, auth: somebody}
+  - {id: mesh, match: {path: /mesh/*}, auth: mesh}
+  - {id: behind, match: {path: /behind/*}, auth: behind}
+  - {id: shut, match: {path: /shut/*}, auth: deny}
+  - {id: scoped, match: {path: /scoped/*}, auth: corp, scopes: [write]}
+  - {id: admin, match: {path: /admin/*}, auth: corp, allow: "'admin' in identity.roles"}
+  - {id: hosted, match: {hosts: ["*.shop"], path: /hosted, methods: [GET]}, auth: none}

@@ -58,10 +58,9 @@ pub(crate) fn write_files(
         held.extend(ports);
         let listed = if index < NAMES.len() { NAMES.len() } else { members.len() };
         let members = members[..listed].concat();
-        // Released binaries read this file too, so it uses the key names that they know.
         let config = format!(
-            "node: {{workers: {workers}, drain_notice: 0s}}\n\
-             listeners:\n  decide: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"{http}\"{http_keys}}}\n  \
+            "node: {{workers: {workers}, shutdown_delay: 0s}}\n\
+             listeners:\n  grpc: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"{http}\"{http_keys}}}\n  \
              admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
              cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{keys}  members:\n{members}\
              ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"

@@ -1,25 +1,25 @@
 node:
   workers: 0
 listeners:
-  decide:
+  grpc:
     address: "[::]:8081"
   http:
     address: "[::]:8080"
   admin:
     address: "127.0.0.1:6070"
 bounds:
-  descriptors_max: 100
-  entries_max: 32
-  key_bytes_max: 256
-  value_bytes_max: 8KiB
-  domain_bytes_max: 256
-  message_bytes_max: 256KiB
-ledger:
-  keys_max: 1000000
-  bytes_max: 512MiB
-  reservations_max: 100000
+  max_descriptors: 100
+  max_entries: 32
+  max_key_size: 256
+  max_value_size: 8KiB
+  max_domain_size: 256
+  max_message_size: 256KiB
+counter_store:
+  max_counters: 1000000
+  max_size: 512MiB
+  max_reservations: 100000
   anonymous_reservations_percent: 80
-  anonymous_hold_max: 1h
+  max_anonymous_hold: 1h
 ratelimit_files: []
 ratelimit:
   shadow_mode: false

@@ -1,7 +1,7 @@
 node: {workers: -1}
-listeners: {decide: {address: "127.0.0.1:70000"}, http: {address: 127.0.0.1:1}, admin: {address: "[::]:1"}}
-bounds: {descriptors_max: 0, key_bytes_max: 1TiB, value_bytes_max: 8 KiB}
-ledger: {keys_max: 1e3, bytes_max: 1MiB}
+listeners: {grpc: {address: "127.0.0.1:70000"}, http: {address: 127.0.0.1:1}, admin: {address: "[::]:1"}}
+bounds: {max_descriptors: 0, max_key_size: 1TiB, max_value_size: 8 KiB}
+counter_store: {max_counters: 1e3, max_size: 1MiB}
 ratelimit_files: [nowhere, nowhere, ""]
 ratelimit: {near_limit_ratio: .nan, response_headers: on}
 limits:

@@ -330,8 +330,8 @@ mod tests {
         };
         let file = |rule, status| {
             format!(
-                "routes: [{{id: other, require: deny}}, {{id: r, match: {{methods: [GET]}}, \
-                 require: none, allow: '{rule}', answer: {{status: {status}}}}}]"
+                "routes: [{{id: other, auth: deny}}, {{id: r, match: {{methods: [GET]}}, \
+                 auth: none, allow: '{rule}', direct_response: {{status: {status}}}}}]"
             )
         };
         testing::load(&decider, &sources, &file("false", 201));

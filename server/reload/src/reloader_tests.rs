@@ -152,7 +152,10 @@ fn pending_restart_stays_in_the_status() {
         fixture.write(file, text);
         fixture.reload().warnings.iter().any(|it| it.contains("`counter_store.max_counters`"))
     };
-    assert!(is_pending("tollgate.yaml", "ratelimit_files: [limits]\nledger: {keys_max: 5000}"));
+    assert!(is_pending(
+        "tollgate.yaml",
+        "ratelimit_files: [limits]\ncounter_store: {max_counters: 5000}"
+    ));
     assert!(is_pending("limits/a.yaml", BETTER));
     assert!(!is_pending("tollgate.yaml", "ratelimit_files: [limits]"));
 }

@@ -144,9 +144,9 @@ mod tests {
         let started = config("node: {workers: 1}");
         let new = config(
             "node: {workers: 2}
-listeners: {http: {address: '127.0.0.1:9'}, decide: {allow_from: [10.0.0.0/8]}}
-bounds: {entries_max: 3}
-ledger: {keys_max: 1000}
+listeners: {http: {address: '127.0.0.1:9'}, grpc: {allow_from: [10.0.0.0/8]}}
+bounds: {max_entries: 3}
+counter_store: {max_counters: 1000}
 telemetry: {log_format: json}",
         );
         let expected = [

@@ -23,7 +23,7 @@ const BOB: &str = "192.0.2.2";
 /// A configuration with an API key provider and extra `authorization` settings.
 fn file(authorization: &str) -> String {
     format!(
-        "providers: {{keys: {{api_key: {{}}}}}}\nroutes: [{{id: r, require: keys}}]\n\
+        "providers: {{keys: {{api_key: {{}}}}}}\nroutes: [{{id: r, auth: keys}}]\n\
          authorization: {{{authorization}}}"
     )
 }

@@ -70,7 +70,7 @@ async fn counter_is_found_shown_and_reset() -> anyhow::Result<()> {
     ensure!(row["hits"] == 4 && row["remaining"] == 0 && row["fill_percent"] == 100, "{row}");
     let over = node.json(&["counters", "find", "--over"])?;
     ensure!(labels(&over) == ["shop user=alice"], "{over}");
-    let top = node.json(&["counters", "top", "--by", "fill", "-n", "1"])?;
+    let top = node.json(&["counters", "top", "--by", "used", "-n", "1"])?;
     ensure!(labels(&top) == ["shop user=alice"], "{top}");
     let table = node.ok(&["counters", "top"])?;
     ensure!(has_values(&table, &["shop user=alice", "4"]) && table.lines().count() == 3, "{table}");

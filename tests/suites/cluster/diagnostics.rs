@@ -104,7 +104,7 @@ async fn wait_refusals(process: &Process, labels: &str) -> anyhow::Result<()> {
 async fn unresolvable_address_is_reported() -> anyhow::Result<()> {
     let cluster = stopped_cluster().await?;
     // Only one node's file is wrong, so it learns the right address once c runs.
-    cluster.edit_config("a", "c: {address: \"127.0.0.1:", "c: {address: \"nobody.invalid:")?;
+    cluster.edit_config("a", " c: {address: \"127.0.0.1:", " c: {address: \"nobody.invalid:")?;
     let _first = launch(&cluster, &["a", "b"])?;
     wait_trouble(&cluster, "a", &["`c`", "nobody.invalid", "DNS"]).await?;
     let _last = launch(&cluster, &["c"])?;
@@ -117,7 +117,7 @@ async fn unresolvable_address_is_reported() -> anyhow::Result<()> {
 async fn draining_member_degrades_the_cluster() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(LIMITS, SECTIONS).await?;
     cluster.stop("a").await?;
-    cluster.edit_config("a", "drain_notice: 0s", "drain_notice: 60s")?;
+    cluster.edit_config("a", "shutdown_delay: 0s", "shutdown_delay: 60s")?;
     cluster.start_again("a").await?;
     wait_member_state(&cluster, "up").await?;
     cluster.drain("a")?;

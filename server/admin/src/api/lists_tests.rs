@@ -28,7 +28,7 @@ use crate::request::Write;
 const FILE: &str = "
 limits: {plan: {by: [client], rate: 2/s}}
 providers: {keys: {api_key: {}}}
-routes: [{id: api, require: keys, scopes: [read], limits: [plan]}]
+routes: [{id: api, auth: keys, scopes: [read], limits: [plan]}]
 ";
 
 fn loaded(name: &str) -> Fixture {

@@ -128,7 +128,7 @@ fn last_used_key_gives_the_quota() {
 #[test]
 fn routes_own_tier_gives_the_quota() {
     let fixture = Fixture::new();
-    let route = "routes: [{id: r, require: none, limits: [plan], tiers: {small: {plan: 2/h}}}]";
+    let route = "routes: [{id: r, auth: none, limits: [plan], tiers: {small: {plan: 2/h}}}]";
     testing::load(&fixture.decider, &SharedAuthState::none(), &format!("{FILE}{route}"));
     create_key(&fixture, "acme", Some("small"), None);
     let active = fixture.decider.active();

@@ -42,11 +42,11 @@ providers: {{keys: {{api_key: {{}}}}}}
 authorization:
   limits: [{before}]
   failed_limits: [{failed}]
-  api_keys: {{wrong_keys_max: 3/1m}}
+  api_keys: {{invalid_key_rate: 3/1m}}
 routes:
-  - {{id: open, match: {{path: /open}}, require: none, limits: [{open}]}}
-  - {{id: keyed, match: {{path: /keyed}}, require: keys, limits: [{keyed}], allow: \"request.method == 'GET'\"}}
-  - {{id: closed, match: {{path: /closed}}, require: deny}}"
+  - {{id: open, match: {{path: /open}}, auth: none, limits: [{open}]}}
+  - {{id: keyed, match: {{path: /keyed}}, auth: keys, limits: [{keyed}], allow: \"request.method == 'GET'\"}}
+  - {{id: closed, match: {{path: /closed}}, auth: deny}}"
             )
         },
     )

@@ -146,7 +146,7 @@ fn explain_names_unknown_tier_and_limit() {
 #[test]
 fn explain_names_a_missing_address() {
     let fixture = Fixture::new();
-    let file = "limits: {a: {by: [ip], rate: 1/h}}\nroutes: [{id: a, require: none, limits: [a]}]";
+    let file = "limits: {a: {by: [ip], rate: 1/h}}\nroutes: [{id: a, auth: none, limits: [a]}]";
     testing::load(&fixture.decider, &SharedAuthState::none(), file);
     run(async {
         let explained = request::explain(

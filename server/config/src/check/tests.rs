@@ -28,7 +28,7 @@ descriptors:
 
 #[test]
 fn exposed_admin_listener_is_noted() {
-    let text = "listeners: {admin: {address: '[::]:6070'}, decide: {address: off}, \
+    let text = "listeners: {admin: {address: '[::]:6070'}, grpc: {address: off}, \
                 http: {allow_from: [10.0.0.0/8]}}";
     let summary = checked(&[("t.yaml", text)], "t.yaml").unwrap();
     let [note] = &summary.notes[..] else { panic!("{:?}", summary.notes) };
@@ -39,8 +39,8 @@ fn exposed_admin_listener_is_noted() {
 #[test]
 fn unbounded_cardinality_limit_is_noted() {
     let limits = "limits:\n  hosts: {by: [route, host], limit: 1, window: 1m}\n";
-    let route = "id: a, match: {path: /a}, require: none";
-    let few = "listeners: {decide: {address: off}, http: {allow_from: [10.0.0.0/8]}}\n";
+    let route = "id: a, match: {path: /a}, auth: none";
+    let few = "listeners: {grpc: {address: off}, http: {allow_from: [10.0.0.0/8]}}\n";
     let limits = &*format!("{limits}{few}");
     let text = format!("{limits}routes: [{{{route}, limits: [hosts]}}]");
     let summary = checked(&[("t.yaml", &text)], "t.yaml").unwrap();
@@ -60,25 +60,25 @@ fn open_listener_is_noted() {
     };
     let (decide, http) = ("listeners.grpc.address", "listeners.http.address");
     assert_eq!(paths("node: {workers: 1}"), [decide, http]);
-    assert_eq!(paths("listeners: {decide: {allow_from: [10.0.0.0/8]}}"), [http]);
+    assert_eq!(paths("listeners: {grpc: {allow_from: [10.0.0.0/8]}}"), [http]);
     // Spelling out the default, as the example does, does not make it a standalone edge.
-    assert_eq!(paths("listeners: {edge: {decided_by: ''}}"), [decide, http]);
-    let off = "decide: {address: off}, http: {address: off}";
+    assert_eq!(paths("listeners: {edge: {decision_service: ''}}"), [decide, http]);
+    let off = "grpc: {address: off}, http: {address: off}";
     assert_eq!(paths(&format!("listeners: {{{off}}}")), ["listeners"]);
     let edge = |endpoint: &str| {
         paths(&format!(
-            "listeners: {{edge: {{address: '[::]:8000', decided_by: nodes}}}}\n\
+            "listeners: {{edge: {{address: '[::]:8000', decision_service: nodes}}}}\n\
              upstreams: {{nodes: {{endpoints: ['{endpoint}'], protocol: http2}}}}"
         ))
     };
-    assert_eq!(edge("10.0.0.5:8081"), ["listeners.edge.decided_by"]);
+    assert_eq!(edge("10.0.0.5:8081"), ["listeners.edge.decision_service"]);
     assert_eq!(edge("127.0.0.1:8081"), [""; 0]);
 }
 
 #[test]
 fn any_members_open_listener_is_noted() {
     let text = "cluster: {secret: '${file:secret}', members: {\
-                a: {address: '10.0.0.1:7600', listeners: {decide: '127.0.0.1:1'}}, \
+                a: {address: '10.0.0.1:7600', listeners: {grpc: '127.0.0.1:1'}}, \
                 b: {address: '10.0.0.2:7600', listeners: {http: '127.0.0.1:1'}}, \
                 c: {address: '10.0.0.3:7600', listeners: {http: '127.0.0.1:1'}}}}";
     let files = [("t.yaml", text), ("secret", "0123456789abcdef")];

@@ -74,7 +74,7 @@ upstreams: {shop: {endpoints: ["shop:80"]}}
 routes:
   - id: a
     match: {path: "~^/api/(?P<rest>.*)$", headers: {x-tenant: "${TENANT:-hunter2}"}}
-    require: none
+    auth: none
     allow: request.host == "${env:HOST}" || request.path.matches("^/a$")
     upstream: {service: shop, path: /$1}
     request_headers: {set: {x-real-ip: $remote_addr, x-host: "${host}", x-ok: "{host}"}}
@@ -98,7 +98,7 @@ fn error_at_placeholder_explains_it() {
     for text in [
         "upstreams: {a: {endpoints: ['${SHOP}']}}",
         "limits: {a: {by: [], limit: '${env:LIMIT}', window: 1m}}",
-        "routes: [{id: a, require: none, request_headers: {set: {a: '${TOKEN}'}}}]",
+        "routes: [{id: a, auth: none, request_headers: {set: {a: '${TOKEN}'}}}]",
     ] {
         let report = Config::parse("t.yaml", text, Path::new("")).unwrap_err().to_string();
         assert!(report.contains(Form::Variable.help()), "{report}");
@@ -118,7 +118,7 @@ fn ratelimit_files_are_searched_too() {
 
 #[test]
 fn omitted_warnings_are_counted() {
-    let routes = (0..130).map(|n| format!("{{id: r{n}, require: none, match: {{path: /{n}/$1}}}}"));
+    let routes = (0..130).map(|n| format!("{{id: r{n}, auth: none, match: {{path: /{n}/$1}}}}"));
     let text = format!("routes: [{}]", routes.collect::<Vec<_>>().join(", "));
     let warnings = Config::parse("t.yaml", &text, Path::new("")).unwrap().warnings;
     assert_eq!(warnings.len(), 101);

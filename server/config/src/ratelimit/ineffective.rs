@@ -90,7 +90,7 @@ mod tests {
              - {{key: c, descriptors: [{{key: e, rate_limit: {{{limit}}}}}]}}"
         );
         fs::write(dir.path().join("a.yaml"), rules).unwrap();
-        let text = "ratelimit_files: [a.yaml]\nbounds: {entries_max: 1}";
+        let text = "ratelimit_files: [a.yaml]\nbounds: {max_entries: 1}";
         let notes = Config::parse("t.yaml", text, dir.path()).unwrap().read_files().unwrap().notes;
         let notes =
             notes.iter().map(|note| (&*note.source, note.message.rsplit('`').nth(1).unwrap()));

@@ -159,9 +159,9 @@ fn schema_and_loader_reject_alike() {
         "node: {workers: 1025}",
         "node: {workers: -1}",
         "listeners: {http: {port: 80}}",
-        "bounds: {entries_max: 0}",
-        "ledger: {bytes_max: 1M}",
-        "ledger: {bytes_max: 5}",
+        "bounds: {max_entries: 0}",
+        "counter_store: {max_size: 1M}",
+        "counter_store: {max_size: 5}",
         "telemetry: {log_level: loud}",
         "limits: {a: {by: []}}",
         "limits: {a: {limit: 9007199254740993, window: 1s}}",
@@ -177,7 +177,7 @@ fn schema_and_loader_reject_alike() {
         "limits: {a: {rate: 600/m, penalty: {}}}",
         "providers: {a: {}}",
         "providers: {a: {jwt: {audiences: [x]}}}",
-        "routes: [{id: a, require: none, paths: []}]",
+        "routes: [{id: a, auth: none, paths: []}]",
         "tiers: {pro: {plan: -1}}",
         "authorization: {log: some}",
         "ratelimit: {near_limit_ratio: 0}",
@@ -188,7 +188,7 @@ fn schema_and_loader_reject_alike() {
         assert!(!validator.is_valid(&json_of(text)), "{text}");
     }
     for text in [
-        "ledger: {bytes_max: 1GiB}",
+        "counter_store: {max_size: 1GiB}",
         "limits: {a: {limit: 1, window: 1m30s}}",
         "limits: {a: {rate: 600/m, burst: 60}}",
         "limits: {a: {rate: 100/15s}}",

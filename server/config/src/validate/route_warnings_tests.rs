@@ -192,7 +192,7 @@ fn only_default_size_applies_to_messages() {
     for (keys, bytes, is_per_message) in [
         ("service: grpc", 10 << 20, true),
         ("service: grpc, max_body_size: 10MiB", 10 << 20, false),
-        ("service: grpc, body_bytes_max: 10MiB", 10 << 20, false),
+        ("service: grpc, max_body_size: 10MiB", 10 << 20, false),
         ("service: grpc, fallback: {service: web}", 10 << 20, false),
         ("service: web, max_body_size: off", u64::MAX, false),
         ("service: web, max_body_size: false", u64::MAX, false),

@@ -31,12 +31,12 @@ providers:
 requirements:
   somebody: {any: [corp], allow_missing: true}
 routes:
-  - {id: open, match: {path: /open}, require: none}
-  - {id: shut, match: {path: /shut}, require: deny}
-  - {id: read, match: {path: /read, methods: [GET]}, require: none}
-  - {id: own, match: {path: /own}, require: corp}
-  - {id: optional, match: {path: /optional}, require: somebody}
-  - {id: mesh, match: {path: /mesh}, require: mesh}
+  - {id: open, match: {path: /open}, auth: none}
+  - {id: shut, match: {path: /shut}, auth: deny}
+  - {id: read, match: {path: /read, methods: [GET]}, auth: none}
+  - {id: own, match: {path: /own}, auth: corp}
+  - {id: optional, match: {path: /optional}, auth: somebody}
+  - {id: mesh, match: {path: /mesh}, auth: mesh}
 "#;
 
 /// A header line.
@@ -254,7 +254,9 @@ fn proxy_headers_cannot_be_configured() {
     ] {
         for text in [
             format!("authorization: {{headers: {{\"{name}\": identity.user}}}}\n{CONFIG}"),
-            format!("{CONFIG}  - {{id: x, require: none, headers: {{\"{name}\": claims.a}}}}\n"),
+            format!(
+                "{CONFIG}  - {{id: x, auth: none, identity_headers: {{\"{name}\": claims.a}}}}\n"
+            ),
         ] {
             let refused = Config::parse("t.yaml", &text, Path::new("")).unwrap_err();
             let [issue, ..] = refused.issues() else { panic!("no issue") };

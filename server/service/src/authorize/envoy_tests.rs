@@ -40,7 +40,7 @@ fn envoy_action(reply: &CheckResponse) -> EnvoyAction {
 }
 
 fn authorizer() -> Authorizer {
-    let text = "routes: [{id: open, match: {path: /open}, require: none}, {id: shut, match: {path: /shut}, require: deny}]";
+    let text = "routes: [{id: open, match: {path: /open}, auth: none}, {id: shut, match: {path: /shut}, auth: deny}]";
     let config = Config::parse("t.yaml", text, std::path::Path::new("")).unwrap();
     Authorizer::new(config.authorization.rules.clone(), Vec::new(), config.authorization.tolerated)
 }

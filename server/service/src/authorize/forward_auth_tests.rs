@@ -96,7 +96,7 @@ fn proxies_get_only_supported_statuses() {
 
 /// Each convention's response to an anonymous request with these headers.
 fn responses(lines: Vec<(&str, &[u8])>) -> [FullResponse; 3] {
-    let text = "routes: [{id: open, require: none}]";
+    let text = "routes: [{id: open, auth: none}]";
     let config = Config::parse("t.yaml", text, std::path::Path::new("")).unwrap();
     let routes = config.authorization.rules.clone();
     let authorizer = tollgate_auth::Authorizer::new(routes, Vec::new(), Default::default());

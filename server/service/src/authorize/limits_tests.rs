@@ -41,8 +41,8 @@ impl Node {
         let secret = "keys: {inline: '{\"keys\":[{\"kty\":\"oct\",\"k\":\"MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY\"}]}'}";
         let file = format!(
             "{sections}\nproviders: {{corp: {{jwt: {{issuer: i, audiences: [a], algorithms: [HS256], {secret}}}}}}}\n\
-             routes:\n- {{id: jwt, match: {{path: /jwt}}, require: corp}}\n\
-             - {{id: open, match: {{path: /open}}, require: none, limits: [{route_limits}]}}"
+             routes:\n- {{id: jwt, match: {{path: /jwt}}, auth: corp}}\n\
+             - {{id: open, match: {{path: /open}}, auth: none, limits: [{route_limits}]}}"
         );
         testing::load(&decider, &SharedAuthState::none(), &file);
         Self { clock, authorize: AuthzService::new(decider, Api::ExtAuthz) }

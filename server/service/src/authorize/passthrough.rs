@@ -151,7 +151,7 @@ mod tests {
 authorization:
   headers: {x-user-id: identity.provider}
   reserved_headers: [x-auth-*, x-forwarded-*]
-routes: [{id: open, require: none}]";
+routes: [{id: open, auth: none}]";
         let config = Config::parse("t.yaml", text, Path::new("")).unwrap();
         let routes = config.authorization.rules.clone();
         let authorizer = Authorizer::new(routes, Vec::new(), Default::default());

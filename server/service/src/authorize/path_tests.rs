@@ -10,13 +10,13 @@ use tollgate_core::time::Wall;
 use super::*;
 
 const CONFIG: &str = "
-authorization: {tolerate: [encoded_slash, double_encoding, empty_segments]}
+authorization: {allow_path_forms: [encoded_slash, double_encoding, empty_segments]}
 routes:
-  - {id: sum, match: {path: /a+b}, require: none}
-  - {id: admin, match: {path: /admin/*}, require: none}
-  - {id: version, match: {path: '~/v%2B[0-9]+/.*'}, require: none}
-  - {id: files, match: {path: /files/*}, require: none, allow: \"!request.path.startsWith('/files/own+')\"}
-  - {id: all, require: none}
+  - {id: sum, match: {path: /a+b}, auth: none}
+  - {id: admin, match: {path: /admin/*}, auth: none}
+  - {id: version, match: {path: '~/v%2B[0-9]+/.*'}, auth: none}
+  - {id: files, match: {path: /files/*}, auth: none, allow: \"!request.path.startsWith('/files/own+')\"}
+  - {id: all, auth: none}
 ";
 
 /// The route of an allowed request, or the denial's reason.

@@ -85,9 +85,9 @@ fn any() -> AuthRequest<'static> {
 }
 
 const USE_LATEST: &str = "authorization: {on_route_mismatch: use_latest}";
-const DENY: &str = "routes: [{id: r, require: deny}]";
-const OPEN: &str = "routes: [{id: r, require: none}]";
-const NEVER: &str = "routes: [{id: r, require: none, allow: 'false'}]";
+const DENY: &str = "routes: [{id: r, auth: deny}]";
+const OPEN: &str = "routes: [{id: r, auth: none}]";
+const NEVER: &str = "routes: [{id: r, auth: none, allow: 'false'}]";
 
 #[test]
 fn edge_route_version_is_used() {
@@ -100,7 +100,7 @@ fn edge_route_version_is_used() {
     assert_eq!(node.edge_check(NEVER), (403, "policy"));
     assert_eq!(node.mismatches(), 0);
     // Also on a route that is gone.
-    node.load("routes: [{id: other, require: none}]");
+    node.load("routes: [{id: other, auth: none}]");
     assert_eq!(node.edge_check(OPEN), (200, ""));
 }
 
@@ -157,7 +157,7 @@ fn use_latest_applies_after_a_minute() {
 
 #[test]
 fn only_some_configurations_are_kept() {
-    let file = |number: usize| format!("routes: [{{id: r, require: none, scopes: ['{number}']}}]");
+    let file = |number: usize| format!("routes: [{{id: r, auth: none, scopes: ['{number}']}}]");
     let node = Node::new(&file(0));
     (1..=20).for_each(|number| node.load(&file(number)));
     let retained = (0..=20).filter(|number| {
@@ -172,7 +172,7 @@ fn only_some_configurations_are_kept() {
 fn unknown_version_falls_back_or_refuses() {
     let node = Node::new(&format!("{DENY}\n{USE_LATEST}"));
     assert_eq!(node.edge_check(OPEN), (403, "route"));
-    node.load(&format!("{OPEN}\nauthorization: {{on_route_mismatch: refuse}}"));
+    node.load(&format!("{OPEN}\nauthorization: {{on_route_mismatch: reject}}"));
     assert_eq!(node.edge_check(NEVER), (503, "route_mismatch"));
     assert_eq!(node.edge_check(DENY), (403, "route"));
     assert_eq!(node.mismatches(), 2);
@@ -203,7 +203,7 @@ fn no_client_chooses_a_version() {
 
 /// One route, which charges these limits.
 fn charging(limits: &str, listed: &str, extra: &str) -> String {
-    format!("limits: {{{limits}}}\nroutes: [{{id: r, require: none, limits: [{listed}]{extra}}}]")
+    format!("limits: {{{limits}}}\nroutes: [{{id: r, auth: none, limits: [{listed}]{extra}}}]")
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn revocation_applies_to_every_version() {
         )
     };
     let [old, new] =
-        ["", ", allow: 'true'"].map(|more| file(&format!("routes: [{{id: r, require: p{more}}}]")));
+        ["", ", allow: 'true'"].map(|more| file(&format!("routes: [{{id: r, auth: p{more}}}]")));
     let node = Node::new(&old);
     let token = token(secret.as_bytes(), node.clock.wall());
     let check = |file: &str| {
@@ -293,7 +293,7 @@ fn revocation_applies_to_every_version() {
     // Also for an entry that is added when the provider has another name.
     node.load(&old);
     assert_eq!(check(&old), (200, ""));
-    let renamed = old.replace(" p:", " q:").replace("require: p", "require: q");
+    let renamed = old.replace(" p:", " q:").replace("auth: p", "auth: q");
     node.load(&format!("{renamed}\nauthorization: {{revoked: [{{issuer: issuer, id: t}}]}}"));
     assert_eq!(check(&old), (401, "revoked"));
 }

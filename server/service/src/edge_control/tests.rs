@@ -88,12 +88,12 @@ impl Node {
         let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
         let decider = testing::decider(Arc::new(SystemClock::start()));
         let file = format!(
-            "listeners: {{edge: {{address: '127.0.0.1:0', decided_by: nodes}}}}
+            "listeners: {{edge: {{address: '127.0.0.1:0', decision_service: nodes}}}}
 upstreams:
   nodes: {{endpoints: {nodes:?}, protocol: http2}}
   shop: {{endpoints: ['10.0.0.1:80']}}
   next: {{endpoints: ['10.0.0.2:80']}}
-routes: [{{id: orders, require: none, upstream: {{service: shop}}}}]
+routes: [{{id: orders, auth: none, upstream: {{service: shop}}}}]
 rollouts: {{orders-2: {{routes: [orders], from: shop, to: next}}}}"
         );
         let sources = SharedAuthState::new(Registry::none(), Handle::current());

@@ -24,9 +24,9 @@ providers:
   mesh: {certificate: {trust: ["spiffe://prod/"]}}
   keys: {api_key: {}}
 routes:
-  - {id: open, match: {path: /open/*}, require: none, limits: [all]}
-  - {id: mesh, match: {path: /mesh/*}, require: mesh, limits: [pair], allow: "request.method == 'GET'"}
-  - {id: keys, match: {path: /keys/*}, require: keys}
+  - {id: open, match: {path: /open/*}, auth: none, limits: [all]}
+  - {id: mesh, match: {path: /mesh/*}, auth: mesh, limits: [pair], allow: "request.method == 'GET'"}
+  - {id: keys, match: {path: /keys/*}, auth: keys}
 "#;
 
 /// One of these texts; rarely an empty or a long one.

@@ -97,8 +97,8 @@ async fn key_guesser_is_delayed_within_deadline() {
     let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
     let decider = testing::decider(Arc::clone(&clock));
     let sources = SharedAuthState::new(Registry::in_memory(Arc::clone(&clock)), Handle::current());
-    let text = "providers: {keys: {api_key: {}}}\nroutes: [{id: r, require: keys}]\n\
-                authorization: {api_keys: {wrong_keys_max: 1/d}}";
+    let text = "providers: {keys: {api_key: {}}}\nroutes: [{id: r, auth: keys}]\n\
+                authorization: {api_keys: {invalid_key_rate: 1/d}}";
     testing::load(&decider, &sources, text);
     let router = router(decider, clock).await;
     let http = message!(HttpAttributes {

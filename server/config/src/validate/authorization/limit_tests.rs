@@ -128,7 +128,7 @@ fn key_that_clients_choose_needs_a_bounding_limit() {
 fn routes_inherit_defaults() {
     let config = valid(
         "limits: {a: {rate: 5/m}, b: {rate: 5/m}}
-route_defaults: {require: deny, limits: [a], allow: 'true', allow_from: [10.0.0.0/8]}
+route_defaults: {auth: deny, limits: [a], allow: 'true', allow_from: [10.0.0.0/8]}
 routes:
   - {id: plain, match: {path: [/a, /b/*]}}
   - {id: more, match: {path: /c}, auth: none, limits: [b], allow: 'false', allow_from: []}

@@ -16,7 +16,7 @@ use crate::edge_control::attached_edges::{AttachedEdges, EdgeInfo, EdgeSlot};
 
 pub(super) const FILE: &str = "\
 upstreams: {shop: {endpoints: ['10.0.0.1:80']}, next: {endpoints: ['10.0.0.2:80']}}
-routes: [{id: orders, match: {path: /orders}, require: none, upstream: {service: shop}}]
+routes: [{id: orders, match: {path: /orders}, auth: none, upstream: {service: shop}}]
 rollouts: {orders-2: {routes: [orders], from: shop, to: next, steps: [5, 50, 100]}}";
 
 pub(super) const NAME: &str = "orders-2";
