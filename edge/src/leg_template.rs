@@ -127,19 +127,19 @@ mod tests {
     }
 
     #[test]
-    fn legs_is_an_alias_of_requests() {
+    fn variables_name_only_earlier_subrequests() {
         let (pattern, earlier) = (PathPattern::default(), ["a".into(), "b".into()]);
         let parse = |text| LegTarget::parse(text, &pattern, &earlier);
-        let [new, old] = ["/{requests.b.id}", "/{legs.b.id}"].map(|text| parse(text).unwrap());
-        assert!(matches!(new.pieces().next(), Some(Piece::Leg { leg: 1, .. })));
-        assert_eq!(new.path, old.path);
-        let Err(LegTargetError::Template(TemplateError::Unknown(name, known))) =
-            parse("/{requests.c.id}")
-        else {
-            panic!("`c` is not an earlier subrequest")
-        };
-        assert_eq!(name, "requests.c.id");
-        assert!(known.contains("{requests.b.KEY}") && !known.contains("legs"), "{known}");
+        let target = parse("/{requests.b.id}").unwrap();
+        assert!(matches!(target.pieces().next(), Some(Piece::Leg { leg: 1, .. })));
+        for text in ["/{requests.c.id}", "/{legs.b.id}"] {
+            let Err(LegTargetError::Template(TemplateError::Unknown(name, known))) = parse(text)
+            else {
+                panic!("{text} is accepted")
+            };
+            assert_eq!(format!("/{{{name}}}"), text);
+            assert!(known.contains("{requests.b.KEY}"), "{known}");
+        }
     }
 
     #[test]

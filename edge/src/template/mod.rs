@@ -126,9 +126,7 @@ impl fmt::Display for TemplateError {
                 "unknown path parameter `{{{name}}}`; capture it in `match.path` with a `{name}` \
                  segment or a named group"
             ),
-            Self::Unknown(name, names)
-                if name.starts_with("requests.") || name.starts_with("legs.") =>
-            {
+            Self::Unknown(name, names) if name.starts_with("requests.") => {
                 write!(
                     f,
                     "unknown template variable `{{{name}}}`: `{{requests.NAME.KEY}}` is only \
@@ -162,8 +160,7 @@ impl Scope<'_> {
         }
         let error_field = || ERROR_FIELDS.iter().find(|(key, _)| *key == name);
         match (self, name.split_once('.')) {
-            // `legs` is the released spelling.
-            (Self::Header(legs) | Self::Leg(legs), Some(("requests" | "legs", rest))) => {
+            (Self::Header(legs) | Self::Leg(legs), Some(("requests", rest))) => {
                 let mut names = rest.split('.');
                 let leg = names.next().and_then(|leg| legs.iter().position(|key| **key == *leg))?;
                 Some(Piece::Leg { leg, at: Pointer::from_names(names.map(str::to_owned)).ok()? })

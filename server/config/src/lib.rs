@@ -241,7 +241,7 @@ impl Config {
             sections.retain(|(key, _)| key.as_text().is_none_or(|key| !SKIPPED.contains(&key)));
         }
         include::expand_texts(&mut document, included).map_err(snippet::redact_report)?;
-        let (config, _) = Self::from_document(&mut document, base_dir)?;
+        let config = Self::from_document(&mut document, base_dir)?;
         config.require(&[Component::Authorizer])?;
         Ok(config)
     }
@@ -252,29 +252,24 @@ impl Config {
     /// Everything that is wrong, at once.
     pub fn parse(source: &str, text: &str, base_dir: &Path) -> Result<Self, Report> {
         let mut document = foreign_formats::parse(source, text).map_err(snippet::redact_report)?;
-        Self::from_document(&mut document, base_dir).map(|(config, _)| config)
+        Self::from_document(&mut document, base_dir)
     }
 
     /// Serves `check` and all processes, so they have the same diagnostics, without secrets.
-    fn from_document(
-        document: &mut Document,
-        base_dir: &Path,
-    ) -> Result<(Self, spelling::UsedAliases), Report> {
+    fn from_document(document: &mut Document, base_dir: &Path) -> Result<Self, Report> {
         let include_warnings =
             include::expand(document, base_dir).map_err(snippet::redact_report)?;
-        let (mut config, aliases) =
-            validate::config(document, base_dir).map_err(snippet::redact_report)?;
+        let mut config = validate::config(document, base_dir).map_err(snippet::redact_report)?;
         config.warnings.splice(..0, include_warnings);
         config.empty_files = empty_file::find(document, &config.referenced_files);
         config.warnings = snippet::redact(&config.warnings);
-        let warnings = check::deployment_warnings(document, &config).into_iter();
-        let warnings: Vec<_> = warnings.map(|warning| aliases.restore(warning)).collect();
+        let warnings = check::deployment_warnings(document, &config);
         config.deployment_warnings = snippet::redact(&warnings);
         let unresolved: Vec<_> = config.unresolved.iter().map(|one| one.issue.clone()).collect();
         for (reference, issue) in config.unresolved.iter_mut().zip(snippet::redact(&unresolved)) {
             reference.issue = issue;
         }
-        Ok((config, aliases))
+        Ok(config)
     }
 
     /// Every default and no limit: what the file `{}` says.

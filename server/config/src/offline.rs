@@ -19,7 +19,7 @@ impl Config {
         let mut document =
             foreign_formats::parse(&source, &text).map_err(snippet::redact_report)?;
         document.is_offline = true;
-        Ok(Self::from_document(&mut document, path.parent().unwrap_or(Path::new("")))?.0)
+        Self::from_document(&mut document, path.parent().unwrap_or(Path::new("")))
     }
 }
 

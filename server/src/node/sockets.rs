@@ -148,7 +148,7 @@ fn bind_edge(
     let one = |(number, address)| match inherited.next().flatten() {
         Some(socket) => Ok(socket),
         None if number == 0 => bind("edge", address),
-        None => bind(&format!("edge.others[{}]", number - 1), address),
+        None => bind(&format!("edge.additional_addresses[{}]", number - 1), address),
     };
     addresses.iter().copied().enumerate().map(one).collect()
 }

@@ -79,7 +79,7 @@ anonymous callers can spend the billed limit `{{ $billed }}`; give your callers 
 {{- end }}
 {{- end }}
 {{- $node := .Values.config.node | default dict }}
-{{- $delay := $node.shutdown_delay | default $node.drain_notice | default "5s" | toString }}
+{{- $delay := $node.shutdown_delay | default "5s" | toString }}
 {{- /* Helm can parse a duration only by adding it to a date. */}}
 {{- $start := toDate "2006" "2000" }}
 {{- $drain := $node.drain_timeout | default "10s" | toString }}

@@ -174,7 +174,7 @@ fn check_config(
     inspect_host: InspectHost,
 ) -> Result<(Summary, FileRole), Report> {
     let base_dir = path.parent().unwrap_or(Path::new(""));
-    let (config, aliases) = Config::from_document(document, base_dir)?;
+    let config = Config::from_document(document, base_dir)?;
     let mut loaded = config.read_files()?;
     loaded.notes.extend(check_references(document, &config)?);
     loaded.notes.extend(config.deployment_warnings.iter().cloned());
@@ -182,14 +182,14 @@ fn check_config(
         loaded.notes.extend(environment::xds_warnings(|name| std::env::var(name).ok()));
     }
     let problems = inspect_host(&config).into_iter();
-    loaded.notes.extend(problems.map(|problem| aliases.restore(problem.locate(document))));
+    loaded.notes.extend(problems.map(|problem| problem.locate(document)));
     loaded.notes.extend(config.unbounded_limits().iter().map(|limit| {
         let trail = KeyPath::Root;
         let issue = document.issue(
             &trail.key("limits").key(&limit.limit).key("by").index(limit.index),
             limit.to_string(),
         );
-        aliases.restore(issue.with_help(UnboundedLimit::HELP))
+        issue.with_help(UnboundedLimit::HELP)
     }));
     let role = if config.merge_domains { FileRole::Merging } else { FileRole::Other };
     // A route has one entry for each of its paths.

@@ -20,7 +20,6 @@ use super::Skipped;
 use super::error::DecodeError;
 use crate::document::{KeyPath, Kind, Node, Position, Resolved};
 use crate::report::excerpt;
-use crate::spelling::documented_value;
 
 /// A node with what an error about it needs.
 #[derive(Clone, Copy)]
@@ -209,8 +208,7 @@ impl<'de> Deserializer<'de> for &NodeDeserializer<'_> {
     ) -> Result<V::Value, DecodeError> {
         self.located(match self.text() {
             Some(text) => {
-                let name: StrDeserializer<'_, DecodeError> =
-                    documented_value(text, variants).into_deserializer();
+                let name: StrDeserializer<'_, DecodeError> = text.into_deserializer();
                 visitor.visit_enum(name)
             }
             None => Err(DecodeError::none_of(variants, &self.node.describe())),

@@ -2,7 +2,7 @@
 
 use crate::document::KeyPath;
 use crate::schema;
-use crate::spelling::{EXTENSION_PREFIX, aliases, foreign_keys};
+use crate::spelling::{EXTENSION_PREFIX, foreign_keys};
 use crate::suggest::{letters, nearest};
 
 pub(crate) const NO_SUCH_SETTING: &str = "Tollgate has no setting of this name; remove it, or look up its \
@@ -48,14 +48,7 @@ impl Advice {
         if let Some((_, key, equivalent)) = equivalents.min_by_key(|(depth, ..)| *depth) {
             return Self { key: Some(key), help: equivalent.to_string() };
         }
-        let renamed = aliases::KEYS
-            .iter()
-            .flat_map(|(_, names)| *names)
-            .filter(|(_, name)| known.contains(name));
-        let near = nearest(word, known.iter().copied()).or_else(|| {
-            let near = nearest(word, renamed.clone().map(|(alias, _)| *alias))?;
-            renamed.clone().find(|(alias, _)| *alias == near).map(|(_, name)| *name)
-        });
+        let near = nearest(word, known.iter().copied());
         // `port` is one letter from `cert`: only a plural outweighs a key that exists elsewhere.
         let is_plural =
             |key: &&str| letters(key).trim_end_matches('s') == plain.trim_end_matches('s');

@@ -43,8 +43,7 @@ const PATHS: [(&str, &[&str]); 4] = [
 ];
 
 /// Key paths that show that a file is meant for Tollgate.
-const OWN_PATHS: [&str; 6] =
-    ["listeners", "limits", "domain", "routes.0.auth", "routes.0.require", "routes.0.match"];
+const OWN_PATHS: [&str; 5] = ["listeners", "limits", "domain", "routes.0.auth", "routes.0.match"];
 
 /// The directives with which nginx's files and their includes begin.
 const NGINX_DIRECTIVES: [&str; 7] =

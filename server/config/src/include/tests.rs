@@ -81,7 +81,7 @@ fn files_follow_listed_order_then_names() {
 fn splitting_keeps_every_route_digest() {
     let shared = "providers: {keys: {api_key: {}}}\nroute_defaults: {auth: keys, limits: [all]}\n";
     let first = "routes:\n- {id: a, match: {path: /a}, upstream: shop}\n";
-    let second = "- {id: b, match: {path: /b}, require: none, inherit: false}\n";
+    let second = "- {id: b, match: {path: /b}, auth: none, inherit: false}\n";
     let rest = "limits: {all: {by: [client], rate: 1/s}}\nupstreams: {shop: {endpoints: ['a:1']}}";
     let whole = Files::new(&format!("{shared}{first}{second}{rest}"), &[]).load().unwrap();
     let included = format!("x-anchors: 1\nroutes:\n{second}{rest}");
@@ -103,14 +103,14 @@ fn errors_name_file_line_and_index() {
     let main = format!("{MAIN}{}- {{id: m, match: {{path: /m}}, auth: nobody}}", route("main"));
     let wrong = "routes:
 - {id: b, match: {path: /b}, auth: none, colour: red}
-- {id: c, match: {path: /c}, require: nobody}
-- {id: d, match: {path: /d}, require: none, auth: none}
+- {id: c, match: {path: /c}, auth: nobody}
+- {id: d, match: {path: /d}, require: none}
 limits: {x: {by: [], rate: often}}";
     let files = Files::new(&main, &[("routes/a.yaml", &route("a")), ("routes/b.yaml", wrong)]);
     files.assert_errors(&[
         "routes/b.yaml:2:42: routes[0].colour:",
-        "routes/b.yaml:3:39: routes[1].require: … nobody",
-        "routes/b.yaml:4:30: routes[2].require: … both",
+        "routes/b.yaml:3:36: routes[1].auth: … nobody",
+        "routes/b.yaml:4:30: routes[2].require: unknown key",
         "routes/b.yaml:5:28: limits.x.rate:",
         "tollgate.yaml:4:36: routes[1].auth: … nobody",
     ]);

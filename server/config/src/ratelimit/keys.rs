@@ -28,11 +28,10 @@ const REFERENCE_KEYS: [&str; 16] = [
 ];
 
 /// Keys that the reference does not have.
-pub(super) const EXTENSION_KEYS: [&str; 15] = [
+pub(super) const EXTENSION_KEYS: [&str; 14] = [
     "algorithm",
     "atomic",
     "burst",
-    "cold_start",
     "initial_state",
     "limit",
     "max",

@@ -30,14 +30,13 @@ const RATE_LIMIT_KEYS: &[&str] = &[
     "penalty",
     "on_unavailable",
     "initial_state",
-    "cold_start",
     "mode",
     "overdraft",
 ];
 const REPLACES_KEYS: &[&str] = &["name"];
 
 /// Keys that configure counting, and so conflict with `unlimited`.
-const COUNTING_KEYS: [&str; 10] = [
+const COUNTING_KEYS: [&str; 9] = [
     "algorithm",
     "burst",
     "window",
@@ -45,7 +44,6 @@ const COUNTING_KEYS: [&str; 10] = [
     "penalty",
     "on_unavailable",
     "initial_state",
-    "cold_start",
     "mode",
     "overdraft",
 ];
@@ -188,7 +186,8 @@ impl FileParser<'_> {
         let burst =
             node.non_null_entry("burst").map(|_| self.number(node, key_path, "burst").into());
         let penalty: Option<RawPenalty> = self.extension(node, key_path, "penalty").ok().flatten();
-        let cold_start = self.initial_state(node, key_path);
+        let cold_start: Option<RawColdStart> =
+            self.extension(node, key_path, "initial_state").ok().flatten();
         let numbers = QuotaSpec {
             limit: number.into(),
             window,
@@ -210,19 +209,6 @@ impl FileParser<'_> {
                 self.report_entry(below.map_or(node, |(_, node)| node), &at, key, message);
             }
         })
-    }
-
-    /// The value of `initial_state`, or of its alias `cold_start`.
-    fn initial_state(&mut self, node: &Node, key_path: &KeyPath<'_>) -> Option<RawColdStart> {
-        let names = ["initial_state", "cold_start"];
-        let mut given = names.into_iter().filter(|name| node.non_null_entry(name).is_some());
-        let name = given.next()?;
-        if let Some(alias) = given.next() {
-            let message =
-                format!("`{alias}` and `{name}` are the same setting; keep only `{name}`");
-            self.report_entry(node, key_path, alias, message);
-        }
-        self.extension(node, key_path, name).ok().flatten()
     }
 
     /// The window's length: `window`, or else `unit` times `unit_multiplier`.

@@ -10,7 +10,6 @@ use tollgate_testing::markdown::Page;
 
 use super::section;
 use super::tests::{EXAMPLE, schema_value};
-use crate::spelling::aliases;
 
 const INTRODUCTION: &str = "\
 These are the keys of `tollgate.yaml`. An unknown key is an error, and `tollgate check FILE` \
@@ -18,8 +17,8 @@ reports each error with its line and column. [config.example.yaml](config.exampl
 in context, and editors complete them from [tollgate.schema.json](tollgate.schema.json).
 
 In headings, `NAME` is a name that you choose, and `[]` is an element of a list. Top-level keys \
-that start with `x-` are ignored, so they can hold YAML anchors. Some keys and values have \
-[other names](#aliases).
+that start with `x-` are ignored, so they can hold YAML anchors. `cluster.max_feature_level` may \
+also be written `feature_level_max`.
 
 | value | forms |
 |---|---|
@@ -152,23 +151,6 @@ impl Reference<'_> {
     }
 }
 
-fn write_aliases(page: &mut Page) {
-    let list = |names: &[aliases::Alias]| {
-        let names = names.iter().map(|(alias, name)| format!("`{alias}` = `{name}`"));
-        names.collect::<Vec<_>>().join(", ")
-    };
-    page.block("## Aliases");
-    page.block(
-        "An alias works like the documented name, without a warning. Setting both is an error.",
-    );
-    let rows = aliases::KEYS.iter().map(|(paths, names)| match paths {
-        [""] => ["the top level".to_owned(), list(names)],
-        _ => [format!("`{}`", paths.join("`, `")), list(names)],
-    });
-    let values = ["values".to_owned(), list(aliases::VALUES)];
-    page.table(["in", "alias = documented name"], rows.chain([values]).collect::<Vec<_>>());
-}
-
 fn comment(indent: usize, text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
@@ -213,7 +195,6 @@ fn generated_file_is_current() {
     let mut reference = Reference { page, sections: sections("", &schema) };
     reference.page.block(INTRODUCTION);
     reference.write("", &schema);
-    write_aliases(&mut reference.page);
     assert_current("docs/reference/configuration.md", reference.page.text());
     assert_current("docs/reference/config.example.yaml", &annotate(EXAMPLE, &schema));
 }

@@ -1,4 +1,4 @@
-//! Adds the other accepted spellings to the schema, and compares the result with the loader.
+//! Adds the short forms to the schema, and compares the result with the loader.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::tests::{json_of, schema_value};
 use crate::Config;
-use crate::spelling::{EXTENSION_PREFIX, aliases};
+use crate::spelling::{EXTENSION_PREFIX, LISTEN_ADDRESSES, SHORT_FORMS};
 
 /// The schema that editors get.
 pub(super) fn published() -> Value {
@@ -16,14 +16,8 @@ pub(super) fn published() -> Value {
     RecursiveTransform(widen_value).transform(&mut schema);
     let mut schema = schema.to_value();
     let documented = schema.clone();
-    for (patterns, names) in aliases::KEYS {
-        for pointer in patterns.iter().flat_map(|pattern| pointers(&documented, pattern)) {
-            for (alias, name) in *names {
-                add_alias(schema.pointer_mut(&pointer).unwrap(), &pointer, alias, name);
-            }
-        }
-    }
-    for (pattern, _) in aliases::SHORT_FORMS {
+    add_feature_level_max(&mut schema["properties"]["cluster"]);
+    for (pattern, _) in SHORT_FORMS {
         // One entry can stand for a list, too.
         for pattern in std::iter::once(*pattern).chain(pattern.strip_suffix(".*")) {
             let pointer = &pointers(&documented, pattern)[0];
@@ -34,7 +28,7 @@ pub(super) fn published() -> Value {
     schema
 }
 
-/// The JSON pointers of the schemas that a pattern of the alias tables leads to.
+/// The JSON pointers of the schemas that a path with `*` leads to.
 fn pointers(schema: &Value, pattern: &str) -> Vec<String> {
     let mut found = vec![String::new()];
     for step in pattern.split_terminator('.') {
@@ -53,33 +47,19 @@ fn pointers(schema: &Value, pattern: &str) -> Vec<String> {
     found
 }
 
-fn add_alias(mapping: &mut Value, pointer: &str, alias: &str, name: &str) {
-    let keys = &mut mapping["properties"];
-    assert!(keys[name].is_object() && keys.get(alias).is_none(), "{pointer}: {alias}, {name}");
-    // Editors would warn of `deprecated`; `doNotSuggest` only keeps the alias out of completions.
-    keys[alias] = json!({
-        "$ref": format!("#{pointer}/properties/{name}"),
-        "description": format!("Alias of `{name}`."),
+fn add_feature_level_max(cluster: &mut Value) {
+    // Editors would warn of `deprecated`; `doNotSuggest` only keeps the key out of completions.
+    cluster["properties"]["feature_level_max"] = json!({
+        "$ref": "#/properties/cluster/properties/max_feature_level",
+        "description": "The same as `max_feature_level`.",
         "doNotSuggest": true,
     });
-    mapping["dependentSchemas"][name] = json!({"properties": {alias: false}});
-    let required = mapping.get_mut("required").and_then(Value::as_array_mut);
-    if let Some(required) = required.filter(|required| required.contains(&name.into())) {
-        required.retain(|key| key != name);
-        assert!(mapping.get("anyOf").is_none(), "{pointer}");
-        mapping["anyOf"] = json!([{"required": [name]}, {"required": [alias]}]);
-    }
+    cluster["dependentSchemas"]["max_feature_level"] =
+        json!({"properties": {"feature_level_max": false}});
 }
 
-/// Allows the aliases of an enum's values, and one string in place of a list.
+/// Allows one string in place of a list.
 fn widen_value(schema: &mut Schema) {
-    if let Some(Value::Array(choices)) = schema.get_mut("oneOf") {
-        for (alias, name) in aliases::VALUES {
-            if choices.iter().any(|choice| choice["const"] == *name) {
-                choices.push(json!({"const": alias, "doNotSuggest": true}));
-            }
-        }
-    }
     if schema
         .get("items")
         .is_some_and(|items| items["type"] == "string" || items["oneOf"].is_array())
@@ -99,7 +79,7 @@ fn allow_string(kinds: &mut Value) {
 #[test]
 fn listen_addresses_are_keys() {
     let schema = schema_value();
-    for pointer in aliases::LISTEN_ADDRESSES.iter().flat_map(|pattern| pointers(&schema, pattern)) {
+    for pointer in LISTEN_ADDRESSES.iter().flat_map(|pattern| pointers(&schema, pattern)) {
         assert_eq!(schema.pointer(&pointer).unwrap()["type"], "string", "{pointer}");
     }
 }
@@ -108,23 +88,22 @@ fn listen_addresses_are_keys() {
 fn schema_and_loader_agree_on_spellings() {
     let validator = jsonschema::draft202012::new(&published()).unwrap();
     for (text, is_valid) in [
-        ("ledger: {keys_max: 5000, max_size: 100mb}", true),
-        ("ledger: {keys_max: 0}", false),
-        ("ledger: {keys_max: 5000, max_counters: 5000}", false),
-        ("ledger: {}\ncounter_store: {}", false),
-        ("routes: [{id: a, require: none, upstream: shop}]", true),
+        ("counter_store: {max_counters: 5000, max_size: 100mb}", true),
+        ("counter_store: {max_counters: 0}", false),
+        ("node: {data_dir: d}\ncluster: {feature_level_max: 21}", true),
+        ("node: {data_dir: d}\ncluster: {feature_level_max: 21, max_feature_level: 21}", false),
+        ("routes: [{id: a, auth: none, upstream: shop}]", true),
         ("routes: [{id: a, auth: none, match: {methods: GET}}]", true),
         ("routes: [{id: a, auth: none, scopes: 'a b'}]", false),
-        ("routes: [{id: a, auth: none, require: none}]", false),
+        ("routes: [{id: a, require: none}]", false),
         ("routes: [{id: a, auth: none, x-a: 1}]", false),
-        ("limits: {a: {rate: 10r/min, cold_start: spent}}", true),
+        ("limits: {a: {rate: 10r/min, initial_state: exhausted}}", true),
         ("limits: {a: {rate: 10/day}}", false),
         ("limits: {a: {rate: 1/s}}\nroutes: [{id: a, auth: none, limits: a}]", true),
         ("route_defaults: {auth: none}\nroutes: [{id: a, match: {path: [/a, /b]}}]", true),
         ("x-any: {thing: [1]}", true),
     ] {
-        let text =
-            format!("upstreams: {{shop: {{endpoints: 'http://a', balance: fastest}}}}\n{text}");
+        let text = format!("upstreams: {{shop: {{endpoints: 'http://a'}}}}\n{text}");
         let config = Config::parse("a.yaml", &text, Path::new(""));
         assert_eq!(
             (config.is_ok(), validator.is_valid(&json_of(&text))),

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::spelling::aliases;
 use crate::{SCHEMA, ratelimit};
 
 /// Keys below which any value may be a secret. A key is one of them if it has the word as a part,
@@ -82,9 +81,7 @@ pub(super) struct KnownKeys(BTreeSet<String>);
 
 impl KnownKeys {
     pub(super) fn new() -> Self {
-        let renamed = aliases::KEYS.iter().flat_map(|(_, names)| *names);
-        let names = renamed.flat_map(|(alias, name)| [*alias, *name]).chain(ratelimit::all_keys());
-        let mut keys = Self(names.chain(["<<"]).map(str::to_owned).collect());
+        let mut keys = Self(ratelimit::all_keys().chain(["<<"]).map(str::to_owned).collect());
         keys.add_properties(&serde_json::from_str(SCHEMA).unwrap_or_default());
         keys
     }

@@ -1,99 +1,82 @@
-//! Rewrites the other accepted spellings in a `tollgate.yaml` to the documented ones.
-//!
-//! Decoding and validation then know one name for each key. Errors still show the name that the
-//! file has.
+//! Expands the short forms in a `tollgate.yaml`, so that decoding and validation know one form of
+//! each value.
 
-pub(crate) mod aliases;
 pub(crate) mod foreign_keys;
 
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use self::aliases::Alias;
-use crate::document::{Document, KeyPath, Kind, Node, Scalar};
-use crate::report::{Issue, Issues};
+use crate::document::{Document, Kind, Node, Scalar};
 
 /// Top-level keys with this prefix are ignored, as in Compose files: they hold YAML anchors.
 pub(crate) const EXTENSION_PREFIX: &str = "x-";
 
-/// The aliases that a file uses, by the documented path of their key.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct UsedAliases(BTreeMap<String, Alias>);
+/// Mappings that may be written as the value of one key: `upstream: shop`. In their paths, `*`
+/// is any key or index.
+pub(crate) const SHORT_FORMS: &[(&str, &str)] = &[
+    ("routes.*.upstream", "service"),
+    ("routes.*.upstream.fallback", "service"),
+    ("routes.*.upstream.mirror", "service"),
+    ("routes.*.limits.*", "name"),
+    ("route_defaults.limits.*", "name"),
+];
 
-impl UsedAliases {
-    /// Spells the issue's key path as the file does.
-    pub(crate) fn restore(&self, mut issue: Issue) -> Issue {
-        let ends: Vec<_> = issue.path.match_indices(['.', '[']).map(|(end, _)| end).collect();
-        for end in ends.into_iter().chain([issue.path.len()]).rev() {
-            if let Some((alias, name)) = self.0.get(&issue.path[..end]) {
-                issue.path.replace_range(end - name.len()..end, alias);
-            }
-        }
-        issue
-    }
-}
+/// The addresses on which a process listens, which may be written as `:8000` or `localhost:8000`.
+pub(crate) const LISTEN_ADDRESSES: &[&str] = &[
+    "listeners.*.address",
+    "listeners.edge.additional_addresses.*.address",
+    "cluster.listen",
+    "cluster.members.*.listeners.*",
+    "agent.address",
+    "agent.*.address",
+    "telemetry.ratelimit_prometheus.address",
+];
 
-/// Rewrites `document`, and reports each key that is set under both of its names.
-pub(crate) fn normalize(document: &mut Document, issues: &mut Issues) -> UsedAliases {
+/// Rewrites `document` in the long forms.
+pub(crate) fn normalize(document: &mut Document) {
     let root = &mut document.root;
     if let Kind::Mapping(entries) = &mut root.kind {
         entries
             .retain(|(key, _)| !key.as_text().is_some_and(|key| key.starts_with(EXTENSION_PREFIX)));
     }
-    for (pattern, key) in aliases::SHORT_FORMS {
+    for (pattern, key) in SHORT_FORMS {
         // One name can stand for a list of names.
         let is_word = |text: &str| !text.is_empty() && !text.contains([',', ' ']);
         if let Some(list) = pattern.strip_suffix(".*") {
-            visit(root, list, &KeyPath::Root, &mut |node, _| {
+            visit(root, list, &mut |node| {
                 if node.as_text().is_some_and(is_word) && !node.is_null() {
                     node.kind = Kind::Sequence(vec![node.clone()]);
                 }
             });
         }
-        visit(root, pattern, &KeyPath::Root, &mut |node, _| {
+        visit(root, pattern, &mut |node| {
             if node.as_text().is_some() && !node.is_null() {
                 let key = Node { kind: text(key), ..*node };
                 node.kind = Kind::Mapping(vec![(key, node.clone())]);
             }
         });
     }
-    let mut used = UsedAliases::default();
-    let mut conflicts = Vec::new();
-    let mut rename = |node: &mut Node, parent: &KeyPath<'_>, renamed: Alias| {
-        let (Kind::Mapping(entries), (alias, name)) = (&mut node.kind, renamed) else { return };
-        let find = |name| entries.iter().position(|(key, _)| key.as_text() == Some(name));
-        let Some(index) = find(alias) else { return };
-        if find(name).is_none() {
-            entries[index].0.kind = text(name);
-            used.0.insert(parent.key(name).to_string(), renamed);
-            return;
-        }
-        conflicts.push((entries.remove(index).0.position, parent.key(alias).to_string(), renamed));
-    };
-    for (patterns, names) in aliases::KEYS {
-        for pattern in *patterns {
-            visit(root, pattern, &KeyPath::Root, &mut |node, path| {
-                for alias in *names {
-                    rename(node, path, *alias);
-                }
-            });
-        }
-    }
-    for pattern in aliases::LISTEN_ADDRESSES {
-        visit(root, pattern, &KeyPath::Root, &mut |node, _| {
+    for pattern in LISTEN_ADDRESSES {
+        visit(root, pattern, &mut |node| {
             if let Some(address) = node.as_text().and_then(listen_address) {
                 node.kind = text(&address.to_string());
             }
         });
     }
-    for (position, path, (alias, name)) in conflicts {
-        issues.push_with(|| {
-            let message = format!("`{alias}` and `{name}` are both set, but are the same setting");
-            let issue = document.issue_at(position, &KeyPath::Root, message);
-            Issue { path, ..issue }.with_help(format!("keep only `{name}`"))
-        });
+    visit(root, "cluster", &mut rename_feature_level_max);
+}
+
+/// Reads `feature_level_max` as `max_feature_level`, because the steps of an upgrade tell users to
+/// write it. If a file has both, decoding rejects `feature_level_max` as an unknown key.
+fn rename_feature_level_max(cluster: &mut Node) {
+    if cluster.entry("max_feature_level").is_some() {
+        return;
     }
-    used
+    let Kind::Mapping(entries) = &mut cluster.kind else { return };
+    for (key, _) in entries {
+        if key.as_text() == Some("feature_level_max") {
+            key.kind = text("max_feature_level");
+        }
+    }
 }
 
 /// Parses `IP:PORT`, `localhost:PORT`, or `:PORT` for all interfaces.
@@ -105,37 +88,25 @@ pub(crate) fn listen_address(text: &str) -> Option<SocketAddr> {
     }
 }
 
-/// The choice that `value` is an alias of, or else `value` itself.
-pub(crate) fn documented_value<'a>(value: &'a str, choices: &[&str]) -> &'a str {
-    let found =
-        aliases::VALUES.iter().find(|(alias, name)| *alias == value && choices.contains(name));
-    found.map_or(value, |(_, name)| name)
-}
-
 fn text(text: &str) -> Kind {
     Kind::Scalar(Scalar { text: text.into(), plain: true, tag: None })
 }
 
 /// Calls `action` on each node that `pattern` leads to.
-fn visit(
-    node: &mut Node,
-    pattern: &str,
-    path: &KeyPath<'_>,
-    action: &mut dyn FnMut(&mut Node, &KeyPath<'_>),
-) {
+fn visit(node: &mut Node, pattern: &str, action: &mut dyn FnMut(&mut Node)) {
     let (step, rest) = pattern.split_once('.').unwrap_or((pattern, ""));
     match &mut node.kind {
-        _ if step.is_empty() => action(node, path),
+        _ if step.is_empty() => action(node),
         Kind::Mapping(entries) => {
             for (key, value) in entries {
-                if let Some(key) = key.as_text().filter(|key| step == "*" || step == *key) {
-                    visit(value, rest, &path.key(key), action);
+                if key.as_text().is_some_and(|key| step == "*" || step == key) {
+                    visit(value, rest, action);
                 }
             }
         }
         Kind::Sequence(elements) if step == "*" => {
-            for (index, element) in elements.iter_mut().enumerate() {
-                visit(element, rest, &path.index(index), action);
+            for element in elements {
+                visit(element, rest, action);
             }
         }
         Kind::Sequence(_) | Kind::Scalar(_) => {}

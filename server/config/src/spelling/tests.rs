@@ -1,13 +1,14 @@
-//! Tests of aliases, short forms and the advice for unknown keys.
+//! Tests of short forms and the advice for unknown keys.
 
 use std::path::Path;
 
 use super::*;
+use crate::report::Issue;
 use crate::{Config, document};
 
 fn normalized(text: &str) -> serde_json::Value {
     let mut document = document::parse("a.yaml", text).unwrap();
-    normalize(&mut document, &mut Issues::default());
+    normalize(&mut document);
     document.root.to_json()
 }
 
@@ -18,52 +19,66 @@ fn only_error(text: &str) -> Issue {
 }
 
 #[test]
-fn every_alias_equals_its_key() {
-    for (patterns, names) in aliases::KEYS {
-        for pattern in *patterns {
-            let nested = |key| {
-                let parents = pattern.rsplit_terminator('.');
-                parents
-                    .fold(format!("{{{key}: 1}}"), |inner, step| format!("{{'{step}': {inner}}}"))
-            };
-            for (alias, name) in *names {
-                assert_eq!(normalized(&nested(alias)), normalized(&nested(name)));
-            }
-        }
-    }
-}
-
-#[test]
 fn names_that_users_chose_stay() {
-    let text = "upstreams: {health: {}}\nroutes: [{match: {headers: {sources: ':1', x-a: b}}}]";
+    let text =
+        "upstreams: {feature_level_max: {}}\nroutes: [{match: {headers: {address: ':1', x-a: b}}}]";
     assert_eq!(normalized(text), document::parse("a.yaml", text).unwrap().root.to_json());
 }
 
 #[test]
-fn both_names_together_are_rejected() {
-    let issue = only_error("node:\n  shutdown_delay: 1s\n  drain_notice: 2s");
-    assert_eq!((issue.line, issue.column, &*issue.path), (3, 3, "node.drain_notice"));
-    assert!(issue.message.contains("`shutdown_delay`"), "{issue}");
+fn feature_level_max_is_accepted() {
+    assert_eq!(
+        normalized("cluster: {feature_level_max: 21}"),
+        serde_json::json!({"cluster": {"max_feature_level": 21}})
+    );
+    let issue = only_error("node: {data_dir: d}\ncluster:\n  feature_level_max: many");
+    assert_eq!((issue.line, &*issue.path), (3, "cluster.max_feature_level"));
 }
 
 #[test]
-fn error_shows_the_written_name() {
-    for path in ["ledger.keys_max", "ledger.max_counters", "counter_store.keys_max"] {
-        let issue = only_error(&format!("{}: 0", path.replace('.', ":\n  ")));
+fn both_names_together_are_rejected() {
+    let text = "node: {data_dir: d}\ncluster:\n  max_feature_level: 21\n  feature_level_max: 21";
+    let issue = only_error(text);
+    assert_eq!((issue.line, issue.column, &*issue.path), (4, 3, "cluster.feature_level_max"));
+    assert!(issue.help.unwrap().contains("`max_feature_level`"));
+}
+
+#[test]
+fn earlier_key_is_an_error() {
+    for (text, path, key) in [
+        ("node: {}\nledger: {keys_max: 5000}", "ledger", "`counter_store`"),
+        ("node:\n  drain_notice: 2s", "node.drain_notice", "`shutdown_delay`"),
+        ("listeners:\n  decide: {address: off}", "listeners.decide", "`grpc`"),
+        ("routes:\n- {id: a, require: none}", "routes[0].require", "`auth`"),
+        (
+            "routes:\n- {id: a, auth: none, match: {sources: [10.0.0.0/8]}}",
+            "routes[0].match.sources",
+            "`client_ips`",
+        ),
+    ] {
+        let issue = only_error(text);
         assert_eq!((issue.line, &*issue.path), (2, path));
+        assert!(issue.help.as_ref().is_some_and(|help| help.contains(key)), "{issue}");
     }
 }
 
 #[test]
+fn earlier_value_is_an_error() {
+    let issue = only_error("limits:\n  a: {rate: 1/s, initial_state: spent}");
+    assert_eq!((issue.line, &*issue.path), (2, "limits.a.initial_state"));
+    assert!(issue.message.contains("`exhausted`"), "{issue}");
+}
+
+#[test]
 fn anchors_and_aliases_cause_no_warning() {
-    let text = "x-note: $HOME\nx-node: &node {drain_notice: 7s}\nnode: {<<: *node}";
+    let text = "x-note: $HOME\nx-node: &node {shutdown_delay: 7s}\nnode: {<<: *node}";
     let config = Config::parse("a.yaml", text, Path::new("")).unwrap();
     assert_eq!((config.node.drain_notice.as_secs(), config.warnings), (7, vec![]));
 }
 
 #[test]
 fn address_needs_no_ip() {
-    let text = "listeners: {decide: {address: ':8000'}, admin: {address: 'localhost:9'}}";
+    let text = "listeners: {grpc: {address: ':8000'}, admin: {address: 'localhost:9'}}";
     let listeners = Config::parse("a.yaml", text, Path::new("")).unwrap().listeners;
     assert_eq!(listeners.decide, "[::]:8000".parse().ok());
     assert_eq!(listeners.admin.to_string(), "127.0.0.1:9");
@@ -76,7 +91,7 @@ fn unknown_key_leads_to_ours() {
         ("upstreams: {a: {servers: ['a:1']}}", "`upstreams.NAME.endpoints`"),
         ("upstreams: {a: {endpoints: 'a:1', lb_policy: x}}", "`upstreams.NAME.load_balancing`"),
         ("upstreams: {a: {endpoints: 'a:1', healthCheck: {}}}", "`health_check`?"),
-        ("upstreams: {a: {endpoints: 'a:1', answr_timeout: 1s}}", "`timeout`?"),
+        ("upstreams: {a: {endpoints: 'a:1', timout: 1s}}", "`timeout`?"),
         ("routes: [{id: a, auth: none, stripPrefix: /a}]", "`routes[].upstream.path`"),
         ("routes: [{id: a, auth: none, retries: 1}]", "`upstreams.NAME.retries`"),
         ("routes: [{id: a, auth: none, match: {host: a}}]", "`hosts`?"),
@@ -85,7 +100,7 @@ fn unknown_key_leads_to_ours() {
         ("client_max_body_size: 1m", "`routes[].upstream.max_body_size`"),
         ("tiers: {pro: {plan: 5/month}}", "`5/30d`"),
         ("tiers: {pro: {plan: 5/1day}}", "`5/24h`"),
-        ("upstreams: {a: {endpoints: 'a:1', breaker: {max_open: 1h}}}", "`max_open_time`?"),
+        ("upstreams: {a: {endpoints: 'a:1', circuit_breaker: {max_open: 1h}}}", "`max_open_time`?"),
         (".common: {}", "`x-`"),
         ("listeners: {edge: {frobnicate: 1}}", "docs/guides/migrate-from-gateways.md"),
     ] {

@@ -59,45 +59,37 @@ use super::decode;
 use super::document::{Document, KeyPath};
 use super::raw::{self, RawConfig};
 use super::report::{Issue, Issues, Report};
-use super::spelling::{self, UsedAliases};
-use super::{Config, Ledger, Node, SizeLimits, placeholder, ratelimit};
+use super::{Config, Ledger, Node, SizeLimits, placeholder, ratelimit, spelling};
 use crate::raw::lengths::{HEADER_NAME_BYTES_MAX, LIST_LEN_MAX};
 use crate::route_defaults;
 use crate::{OriginBounds, ResponseOptions};
 
 /// The configuration in `document`; relative paths in it start at `base_dir`. Leaves `document`
-/// with the documented names of its keys.
+/// with its short forms expanded.
 ///
 /// # Errors
 /// Everything that is wrong.
-pub(super) fn config(
-    document: &mut Document,
-    base_dir: &Path,
-) -> Result<(Config, UsedAliases), Report> {
-    let mut issues = Issues::default();
-    let aliases = spelling::normalize(document, &mut issues);
+pub(super) fn config(document: &mut Document, base_dir: &Path) -> Result<Config, Report> {
+    spelling::normalize(document);
     let (merged, mut defaults) = route_defaults::apply(document)?.unzip();
     let mut restore = |issue| {
         let issue = match &mut defaults {
             Some(defaults) => defaults.relocate(issue)?,
             None => issue,
         };
-        Some(document.localize(aliases.restore(issue)))
+        Some(document.localize(issue))
     };
-    let mut config = normalized_config(merged.as_ref().unwrap_or(document), base_dir, issues)
+    let mut config = normalized_config(merged.as_ref().unwrap_or(document), base_dir)
         .map_err(|report| report.filter_map(&mut restore))?;
     config.warnings = config.warnings.into_iter().filter_map(&mut restore).collect();
     config.unresolved.retain_mut(|reference| {
         restore(reference.issue.clone()).map(|issue| reference.issue = issue).is_some()
     });
-    Ok((config, aliases))
+    Ok(config)
 }
 
-fn normalized_config(
-    document: &Document,
-    base_dir: &Path,
-    mut issues: Issues,
-) -> Result<Config, Report> {
+fn normalized_config(document: &Document, base_dir: &Path) -> Result<Config, Report> {
+    let mut issues = Issues::default();
     let (raw, decoded) = decode::decode::<RawConfig>(document, &mut issues);
     let (mut warnings, mut inputs) = (Issues::default(), Inputs::new(base_dir));
     placeholder::warn(document, placeholder::config_syntax, &mut warnings);
