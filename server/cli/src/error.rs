@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn own_help_names_the_failed_command() {
-        let invocation = Invocation::parse(["keys", "forget", "x"].iter());
+        let invocation = Invocation::parse(["keys", "delete", "x"].iter());
         let message = CliError::new(Cause::Usage, "no", next::OWN_HELP).render_for(&invocation);
         assert!(message.ends_with("`tollgate keys delete --help`"), "{message}");
     }

@@ -45,7 +45,7 @@ pub enum Launch {
 pub struct AddressArgs {
     /// Address of the demo's gRPC listener [default: `127.0.0.1:8081`] [env:
     /// `TOLLGATE_DECIDE_ADDRESS`]
-    #[arg(long = "grpc-address", visible_alias = "decide-address", value_name = "ADDRESS")]
+    #[arg(long = "grpc-address", value_name = "ADDRESS")]
     pub decide_address: Option<SocketAddr>,
     /// Address of the demo's HTTP listener [default: `127.0.0.1:8080`] [env:
     /// `TOLLGATE_HTTP_ADDRESS`]

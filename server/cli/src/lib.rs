@@ -321,8 +321,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn commands_and_flags_have_one_name() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            assert_eq!(command.get_all_aliases().next(), None, "{command}");
+            for argument in command.get_arguments() {
+                assert_eq!(argument.get_all_aliases(), None, "{command} {}", argument.get_id());
+                if argument.get_action().takes_values() {
+                    for value in argument.get_possible_values() {
+                        assert_eq!(value.get_name_and_aliases().nth(1), None, "{command}");
+                    }
+                }
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
+
+    #[test]
     fn demo_flags_conflict_with_subcommands() {
-        let flags = ["tollgate", "--decide-address", "127.0.0.1:0"];
+        let flags = ["tollgate", "--grpc-address", "127.0.0.1:0"];
         assert!(Cli::try_parse_from(flags).is_ok());
         for command in [&["schema"][..], &["serve", "-c", "a.yaml"], &["limits", "list"]] {
             let error = Cli::try_parse_from(flags.iter().chain(command)).unwrap_err();

@@ -89,7 +89,7 @@ enum ClientsCommand {
         settings: Settings,
     },
     /// Change a client's tier, quotas, billing day, labels or providers
-    #[command(after_help = SET_HELP, alias = "update", mut_group("Settings", |it| it.required(true)))]
+    #[command(after_help = SET_HELP, mut_group("Settings", |it| it.required(true)))]
     Set {
         #[command(flatten)]
         target: Target,

@@ -182,7 +182,6 @@ enum SortBy {
     /// Current number of hits
     Hits,
     /// Used share of the quota at the counter's last hit
-    #[value(alias = "fill")]
     Used,
 }
 

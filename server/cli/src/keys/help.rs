@@ -89,7 +89,6 @@ Examples:
 
 pub(super) const DELETE_HELP: &str = "\
 Requests with the key get 401, as for an unknown key.
-`tollgate keys forget` is an alias of this command.
 
 Examples:
   tollgate keys delete ID --yes";

@@ -132,7 +132,7 @@ enum KeysCommand {
     #[command(after_help = REVOKE_HELP)]
     Revoke(ConfirmedKeyArgs),
     /// Delete a key
-    #[command(after_help = DELETE_HELP, alias = "forget")]
+    #[command(after_help = DELETE_HELP)]
     Delete(ConfirmedKeyArgs),
     /// Import API keys from a CSV file or from Kong
     #[command(after_help = IMPORT_HELP)]
