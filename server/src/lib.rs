@@ -3,7 +3,6 @@
 mod demo;
 pub mod events;
 mod log;
-mod log_targets;
 mod node;
 mod preflight;
 #[cfg(test)]

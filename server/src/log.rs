@@ -14,8 +14,6 @@ use tollgate_telemetry::subscriber;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-use crate::log_targets;
-
 /// Keeps only openraft's reports of a group that stopped unexpectedly. Its other targets log an
 /// error for messages that arrive during shutdown, as in every restart.
 const OPENRAFT_DIRECTIVES: [&str; 2] = ["openraft=off", "openraft::core::raft_core=error"];
@@ -45,8 +43,7 @@ fn install(telemetry: &Telemetry, defaults: &[&str]) -> EventQueue {
         LogLevel::Debug => LevelFilter::DEBUG,
         LogLevel::Trace => LevelFilter::TRACE,
     };
-    let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok();
-    let filter = filter(level, defaults, directives.and_then(|text| log_targets::parse(&text)));
+    let filter = filter(level, defaults, EnvFilter::try_from_default_env().ok());
     let events = EventQueue::new(Arc::new(SystemClock::start()));
     match telemetry.log_format {
         LogFormat::Json => subscriber::install_json(filter, events.clone()),
