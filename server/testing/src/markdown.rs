@@ -70,8 +70,11 @@ mod tests {
 
     #[test]
     fn paths_of_pages_become_links() {
-        let linked = super::link_pages("See `docs/edge.md#upstreams`, not `docs`.");
-        assert_eq!(linked, "See [edge.md#upstreams](../edge.md#upstreams), not `docs`.");
+        let linked = super::link_pages("See `docs/concepts/edge.md#upstreams`, not `docs`.");
+        assert_eq!(
+            linked,
+            "See [concepts/edge.md#upstreams](../concepts/edge.md#upstreams), not `docs`."
+        );
     }
 
     #[test]

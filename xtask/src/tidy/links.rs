@@ -42,7 +42,7 @@ pub(crate) fn check(tree: &Tree, paths: &[String]) -> Vec<Finding> {
     findings
 }
 
-/// Words such as `docs/edge.md#headers`, also behind `../`.
+/// Words such as `docs/concepts/edge.md#headers`, also behind `../`.
 fn mentions(text: &str) -> impl Iterator<Item = Located> {
     (1..).zip(text.lines()).flat_map(|(line, text)| {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_./#".contains(c));
