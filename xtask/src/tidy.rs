@@ -5,6 +5,7 @@
 
 mod attributes;
 mod code;
+mod feature_level;
 mod installable;
 mod lengths;
 mod links;
@@ -65,6 +66,7 @@ fn check_sources(workspace: &Workspace) -> Result<Vec<Finding>> {
     findings.extend(parameters::check(&tree));
     findings.extend(pins::check(&tree));
     findings.extend(versions::check(&tree, env!("CARGO_PKG_VERSION")));
+    findings.extend(feature_level::check(&tree));
     findings.extend(notices::check(workspace));
     findings.extend(installable::check(&tree, &paths, &reachable));
     Ok(findings)
