@@ -195,9 +195,9 @@ declare_errors! {
         /// The listener has `anonymous: false`, and does not accept the credential of the proxy or
         /// standalone edge. `tollgate status` on the node has the cause.
         PROXY_REFUSED = 503 "proxy_refused",
-        /// The edge has ended an open request that an older node allowed, because no node can tell
-        /// whether its credential was revoked. Upgrade all nodes before the edges.
-        NOT_RECHECKABLE = 503 "not_recheckable",
+        /// The standalone edge runs a version before 0.1.4. `tollgate status` on the node names it.
+        /// Upgrade the edge.
+        EDGE_TOO_OLD = 503 "edge_too_old",
         /// The standalone edge has no `listeners.edge.decision_service`.
         NOT_CONFIGURED = 503 "not_configured",
         /// The node lacks the edge's version of the route, or a limit of the agent's route.

@@ -357,7 +357,7 @@ fn reset(
     shard.reset(key);
     // The reply must stay small, and nobody reads these from it.
     if let Some((Bucket::Account(account), _)) = &mut previous
-        && account.keeps_books
+        && account.itemizes_totals
     {
         account.grants = None;
         account.past_lines = None;

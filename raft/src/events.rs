@@ -176,6 +176,9 @@ tollgate_runtime::declare_events! {
         /// A connection to `cluster.listen` did not present `cluster.secret` in time and was
         /// closed.
         pub(crate) PEER_STRANGER_CLOSED = INFO "peer_stranger_closed" [number],
+        /// A member runs a version below feature level 21, or its `cluster.max_feature_level` is that
+        /// low. It gets no entries, and counts as down. Action: Upgrade it, and remove that setting.
+        pub(crate) PEER_TOO_OLD = WARN "peer_too_old" [name],
         /// A peer did not respond to ten attempts in a row. If it has never responded, the level is
         /// `info`, and a warning follows after 300 attempts. Action: Check that it runs and is
         /// reachable at its address in `cluster.members`.

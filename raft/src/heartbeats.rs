@@ -19,7 +19,7 @@ use tollgate_proto::peer::{self as message, Follows, Heartbeat, HeartbeatId};
 use crate::codec;
 use crate::group::{Group, GroupId, GroupSlot, Lead, REFRESH_INTERVAL};
 use crate::machine::ClusterMembership;
-use crate::meta::{Incarnation, LEVEL_OF_REPLICAS, META_GROUP};
+use crate::meta::{Incarnation, META_GROUP};
 use crate::network::NetworkFactory;
 use crate::progress::{Freshness, LeaderCommit};
 use crate::task::spawn_until;
@@ -66,27 +66,24 @@ impl Heartbeats {
                 refreshed_at = now;
             }
             let leads = self.leads(must_refresh);
-            let is_shared = spec.level() >= LEVEL_OF_REPLICAS;
             let are_acked = leads.iter().all(|(group, lead)| group.is_acked(lead));
-            let latest = self.progress().filter(|_| is_shared && are_acked);
+            let latest = if are_acked { self.progress() } else { None };
             if std::mem::replace(&mut progress, latest) != latest || latest.is_none() {
                 changed_at = now;
             }
             timing.set_idle(now.since(changed_at) >= IDLE_AFTER);
-            if is_shared {
-                let mut links = self.links.lock();
-                links.retain(|id, _| spec.member(*id).is_some());
-                for to in spec.members().iter().filter(|other| other.id != self.factory.from) {
-                    let link = links.entry(to.id).or_default();
-                    if link.stream.as_ref().is_none_or(mpsc::Sender::is_closed) {
-                        link.announced.clear();
-                        link.stream = self.factory.open_heartbeats(to).map(|(stream, call)| {
-                            spawn_until(&tasks, shutdown.clone(), call);
-                            stream
-                        });
-                    }
-                    self.send(to, link, &leads, now);
+            let mut links = self.links.lock();
+            links.retain(|id, _| spec.member(*id).is_some());
+            for to in spec.members().iter().filter(|other| other.id != self.factory.from) {
+                let link = links.entry(to.id).or_default();
+                if link.stream.as_ref().is_none_or(mpsc::Sender::is_closed) {
+                    link.announced.clear();
+                    link.stream = self.factory.open_heartbeats(to).map(|(stream, call)| {
+                        spawn_until(&tasks, shutdown.clone(), call);
+                        stream
+                    });
                 }
+                self.send(to, link, &leads, now);
             }
         }
     }

@@ -317,7 +317,7 @@ impl MemoryCluster {
             groups: self.groups.iter().map(handle).collect(),
             forward: Arc::new(MemoryTransport { from: me, cluster: Arc::downgrade(self) }),
             clock: Arc::clone(clock),
-            capacity: Arc::new(|| (BOUNDS, crate::meta::LEVEL_MAX)),
+            capacity: Arc::new(|| BOUNDS),
             secret: KeySecret::new([7; 16]),
             denials,
         };

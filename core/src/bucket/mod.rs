@@ -172,7 +172,7 @@ impl Bucket {
             (Self::Penalised(penalised), None) => penalised.inner.charge(quota, charge, now),
             (Self::Account(account), _) => account.charge(quota, charge, now),
         };
-        if quota.tracks_last_request {
+        if !quota.legacy.shares_by_domain {
             self.record_request(quota, now);
         }
         if quota.is_unlimited() {

@@ -153,7 +153,8 @@ impl SlidingWindow {
     /// number of runs, so after [`EXACT_LIMIT_MAX`] runs they count by sub-window.
     pub(super) fn overdraw(&mut self, quota: &Quota, hits: u64, now: Now) {
         let hits = hits.min(NUMBER_MAX.saturating_sub(self.hits));
-        let is_exact = quota.has_exact_debt && (self.runs.len() as u64) < EXACT_LIMIT_MAX;
+        let is_exact =
+            !quota.legacy.rounds_debt_times && (self.runs.len() as u64) < EXACT_LIMIT_MAX;
         let at = if is_exact { counted_at(quota, now) } else { sub_window_end(self.length, now) };
         self.add(hits, at);
     }
@@ -204,7 +205,7 @@ impl SlidingWindow {
         let own = Run { at: counted_at(quota, charged_at), hits };
         let missing = self.take(hits, own.at..=own.at);
         // After its own run has expired, the missing hits do not prove that the charge was debt.
-        if !quota.undoes_debt || own.is_expired(self.length, now) {
+        if quota.legacy.keeps_undone_debt || own.is_expired(self.length, now) {
             return missing;
         }
         // Debt may count at the end of its sub-window, and then so do the hits that follow it.

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::limit::{Algorithm, Unit, Window};
+use crate::limit::{Algorithm, LegacyRules, Unit, Window};
 use crate::time::{NANOS_PER_SECOND, Wall};
 
 fn quota(limit: u64, window: Window) -> Quota {
@@ -163,7 +163,8 @@ fn undo_finds_debt_and_the_hits_after_it() {
         let mut window = SlidingWindow::new(quota.window);
         assert!(hit(&mut window, &quota, 1));
         let before = window.clone();
-        window.overdraw(&Quota { has_exact_debt: false, ..quota }, 5, second(2));
+        let legacy = LegacyRules { rounds_debt_times: true, ..LegacyRules::default() };
+        window.overdraw(&Quota { legacy, ..quota }, 5, second(2));
         undo(&mut window, &quota, 4, second(2), second(3));
         assert!(hit(&mut window, &Quota { limit: 3, ..quota }, 4));
         undo(&mut window, &quota, 1, second(4), second(5));

@@ -12,7 +12,7 @@ use crate::reservation::LAPSED_TERM;
 
 fn billed(limit: u64) -> ChargeOp {
     let plain = quotas(limit, Unit::Year)[0];
-    op(0, Quota { storage: Storage::Durable, is_metered: true, keeps_books: true, ..plain }, 1)
+    op(0, Quota { storage: Storage::Durable, is_metered: true, ..plain }, 1)
 }
 
 fn tag(kind: BillKind, sender: u64, sequence: u64) -> BillTag {

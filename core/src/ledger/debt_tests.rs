@@ -9,7 +9,7 @@ use super::fixtures::*;
 use crate::bucket::Bucket;
 use crate::command::{Atomicity, Combiner, Command, Reply};
 use crate::descriptor::HITS_MAX;
-use crate::limit::{ColdStartMode, Penalty, Quota, SMALL_MAX, Unit};
+use crate::limit::{ColdStartMode, LegacyRules, Penalty, Quota, SMALL_MAX, Unit};
 use crate::replica::fixtures::{dump, restore};
 
 const NANO: Duration = Duration::from_nanos(1);
@@ -152,13 +152,14 @@ proptest! {
     fn large_counts_survive_tier_changes(
         algorithm in 0..3_usize,
         shift in prop_oneof![3 => Just(0), 1 => 0..20_u32],
-        tracks_last_request in any::<bool>(),
+        shares_by_domain in any::<bool>(),
         steps in vec((number(), prop_oneof![1..4_u64, number()], any::<bool>()), 1..6),
     ) {
         let (mut ledger, mut spent) = (Ledger::new(), 0_u64);
         for (limit, hits, overdraws) in steps {
             let (limit, hits) = (limit << shift, hits << shift);
-            let quota = Quota { tracks_last_request, ..quotas(limit, Unit::Year)[algorithm] };
+            let legacy = LegacyRules { shares_by_domain, ..LegacyRules::default() };
+            let quota = Quota { legacy, ..quotas(limit, Unit::Year)[algorithm] };
             let told = ledger.hit(if overdraws { quota.with_overdraft() } else { quota }, hits);
             prop_assert_eq!((told.before, told.over), (spent, spent + hits > limit));
             if overdraws || !told.over {

@@ -36,8 +36,9 @@ pub(super) fn keep(state: &mut impl LedgerState, ended: &Reservation, charged_at
     if ended.kind == ReservationKind::Api {
         return;
     }
-    let budgets =
-        ended.parts.iter().filter(|it| it.quota.keeps_books || it.quota.overflow.is_paired());
+    let budgets = ended.parts.iter().filter(|Part { quota, .. }| {
+        quota.accepts_late_costs || quota.itemizes_totals() || quota.overflow.is_paired()
+    });
     let unheld =
         |it: &Part| Part { is_held: false, quota: it.quota.with_overdraft(), ..it.clone() };
     let parts: Vec<_> = budgets.map(unheld).collect();

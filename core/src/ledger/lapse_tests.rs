@@ -9,7 +9,7 @@ use crate::reservation::{HOLD_TERM, LAPSED_TERM};
 
 fn budget() -> ChargeOp {
     let plain = Quota::per_unit(1_000, Unit::Hour);
-    op(0, Quota { storage: Storage::Durable, is_metered: true, keeps_books: true, ..plain }, 100)
+    op(0, Quota { storage: Storage::Durable, is_metered: true, ..plain }, 100)
 }
 
 fn running(budget: ChargeOp) -> Ledger {
@@ -54,7 +54,7 @@ fn late_cost_replaces_the_estimate() {
 fn late_cost_corrects_every_algorithm() {
     for quota in quotas(1_000, Unit::Year) {
         for hits in [30, 500] {
-            let budget = op(0, Quota { keeps_books: true, ..quota }, 100);
+            let budget = op(0, Quota { accepts_late_costs: true, ..quota }, 100);
             let mut ledger = running(budget.clone());
             ledger.wait(HOLD_TERM).update(1, cost(hits));
             assert_eq!(ledger.counts(&budget), (0, hits));
@@ -66,7 +66,7 @@ fn late_cost_corrects_every_algorithm() {
 #[test]
 fn late_cost_corrects_an_estimate_that_became_debt() {
     for quota in quotas(10, Unit::Year) {
-        let quota = Quota { keeps_books: true, ..quota.with_overdraft() };
+        let quota = Quota { accepts_late_costs: true, ..quota.with_overdraft() };
         let budget = op(0, quota, 8);
         let mut ledger = running(budget.clone());
         let charges = vec![op(0, quota, 3)];
@@ -93,7 +93,8 @@ fn unspent_holds_still_take_costs() {
 #[test]
 fn full_store_takes_admitted_costs() {
     for quota in quotas(10, Unit::Year) {
-        let budget = |number| op(number * SAME_SHARD, Quota { keeps_books: true, ..quota }, 4);
+        let budget =
+            |number| op(number * SAME_SHARD, Quota { accepts_late_costs: true, ..quota }, 4);
         let mut ledger = running(budget(1));
         ledger.resize(1);
         ledger.hit(quota, 10);

@@ -23,7 +23,7 @@ fn pair_of(first: Quota, second: Quota, hits: u64) -> [ChargeOp; 2] {
 }
 
 fn durable(quota: Quota) -> Quota {
-    Quota { storage: Storage::Durable, keeps_books: true, counts_refused: false, ..quota }
+    Quota { storage: Storage::Durable, counts_refused: false, ..quota }
 }
 
 fn credits(limit: u64) -> Quota {

@@ -5,7 +5,7 @@ use crate::bucket::WINDOWS_MAX;
 use crate::command::{AccountAction, AccountUpdate, ChargeOp, Command};
 use crate::descriptor::{Charge, Entry};
 use crate::key::Key;
-use crate::limit::{NAMED_DOMAIN, Overflow, Quota, Storage, Unit};
+use crate::limit::{LegacyRules, NAMED_DOMAIN, Overflow, Quota, Storage, Unit};
 use crate::plan::Label;
 
 /// Hits of one client, which can have two values an hour.
@@ -13,7 +13,7 @@ fn by(value: &str, hits: u64) -> ChargeOp {
     let quota = Quota {
         storage: Storage::Durable,
         is_metered: true,
-        keeps_books: true,
+        legacy: LegacyRules { has_inexact_refunds: true, ..LegacyRules::default() },
         values_max: 2,
         ..Quota::per_unit(100, Unit::Hour)
     };
@@ -25,7 +25,7 @@ fn by(value: &str, hits: u64) -> ChargeOp {
 }
 
 fn exact(op: ChargeOp) -> ChargeOp {
-    ChargeOp { quota: Quota { has_exact_refunds: true, ..op.quota }, ..op }
+    ChargeOp { quota: Quota { legacy: LegacyRules::default(), ..op.quota }, ..op }
 }
 
 impl Ledger {

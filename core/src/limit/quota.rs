@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{
-    Algorithm, Alignment, Excess, Overflow, Penalty, Period, Portion, QuotaSource, Unit, Window,
+    Algorithm, Alignment, Excess, LegacyRules, Overflow, Penalty, Period, Portion, QuotaSource,
+    Unit, Window,
 };
 use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
@@ -56,9 +57,6 @@ pub struct Quota {
     pub penalty: Option<Penalty>,
     /// The initial state of a key that may predate the ledger.
     pub cold_start: ColdStartMode,
-    /// Whether buckets track the time and limit of their last request. If so, a raised limit
-    /// applies from that request, otherwise from the next.
-    pub tracks_last_request: bool,
     /// Whether hits beyond the limit are denied, queued, allowed or recorded.
     pub excess: Excess,
     /// The current boundaries of a window that has no fixed length.
@@ -69,19 +67,9 @@ pub struct Quota {
     pub is_metered: bool,
     /// Whether durable counters record [notices](crate::bucket::Notice) for webhooks.
     pub notifies: bool,
-    /// Whether the history keeps its last days that had hits, however old. Otherwise days expire by
-    /// their date, so one hit under a clock that is far ahead deletes them all.
-    pub keeps_old_days: bool,
-    /// Whether the rules of feature level 16 apply: a durable counter keeps its grants and its
-    /// [lines](crate::bucket::Line), and an admission can be settled after its expiry.
-    pub keeps_books: bool,
-    /// Whether a rollback leaves a durable counter as if the charge had never been made.
-    pub has_exact_refunds: bool,
-    /// Whether undoing a charge also finds the hits that a small sliding window has recorded as
-    /// debt. Other algorithms always find them.
-    pub undoes_debt: bool,
-    /// Whether a small sliding window records debt at its own time instead of by sub-window.
-    pub has_exact_debt: bool,
+    /// Whether an evictable counter takes the cost of a request that ends after its hold has expired.
+    /// A durable counter always does.
+    pub accepts_late_costs: bool,
     /// The setting that supplied the numbers.
     pub source: QuotaSource,
     /// The most unused hits that a durable counter takes into its next window.
@@ -91,6 +79,8 @@ pub struct Quota {
     pub values_max: u16,
     /// Whether it shares the cost with a neighbouring charge.
     pub overflow: Overflow,
+    /// The old rules of the log entry that this quota comes from.
+    pub legacy: LegacyRules,
 }
 
 impl Quota {
@@ -108,21 +98,17 @@ impl Quota {
             counts_refused: true,
             penalty: None,
             cold_start: ColdStartMode::default(),
-            tracks_last_request: true,
             excess: Excess::Deny,
             period: Period::default(),
             storage: Storage::Evictable,
             is_metered: false,
             notifies: false,
-            keeps_old_days: false,
-            keeps_books: false,
-            has_exact_refunds: false,
-            undoes_debt: true,
-            has_exact_debt: true,
+            accepts_late_costs: false,
             source: QuotaSource::LIMIT,
             rollover: None,
             values_max: 0,
             overflow: Overflow::None,
+            legacy: LegacyRules::default(),
         }
     }
 
@@ -186,20 +172,22 @@ impl Quota {
         self.is_durable() || self.is_metered || !matches!(self.window.alignment(), Alignment::Epoch)
     }
 
-    /// The nearest quota with windows of a fixed length and evictable counters.
-    pub fn to_short_term(self) -> Self {
-        let window = Window::from_duration(Duration::from_nanos(self.window.nanos()));
-        let plain = Self::per_window(self.limit, window.unwrap_or(self.window));
-        plain.with_numbers_of(self)
-    }
-
     /// The numbers of `other`, such as a tier's, with the calendar and the storage of this quota.
     #[inline]
     pub const fn with_numbers_of(self, other: Self) -> Self {
-        let Self { window, period, storage, is_metered, notifies, keeps_old_days, .. } = self;
-        let Self { keeps_books, has_exact_refunds, rollover, values_max, overflow, .. } = self;
-        let other = Self { keeps_books, has_exact_refunds, rollover, values_max, ..other };
-        Self { window, period, storage, is_metered, notifies, keeps_old_days, overflow, ..other }
+        Self {
+            window: self.window,
+            period: self.period,
+            storage: self.storage,
+            is_metered: self.is_metered,
+            notifies: self.notifies,
+            accepts_late_costs: self.accepts_late_costs,
+            rollover: self.rollover,
+            values_max: self.values_max,
+            overflow: self.overflow,
+            legacy: self.legacy,
+            ..other
+        }
     }
 
     /// The window that contains `at`. For credits, that is the month of their history.
@@ -264,14 +252,7 @@ impl Quota {
         self.limit.max(self.burst()) > SMALL_MAX
     }
 
-    /// The nearest quota that fits 32 bits and records no debt, for replicas that know no other.
-    pub fn to_small(self) -> Self {
-        let algorithm = self.algorithm.map_burst(|burst| burst.min(SMALL_MAX));
-        let excess = self.without_overdraft().excess;
-        Self { limit: self.limit.min(SMALL_MAX), algorithm, excess, ..self }
-    }
-
-    /// The largest capacity. Replicas of earlier versions must reach the same for a small quota.
+    /// The largest capacity. A small quota saturates at 32 bits, as old log entries expect.
     fn capacity_max(&self) -> u64 {
         if self.is_large() { HITS_MAX } else { SMALL_MAX }
     }
@@ -305,16 +286,6 @@ impl Quota {
         matches!(self.excess, Excess::Allow)
     }
 
-    /// The nearest quota that denies its excess, for replicas that know no other kind.
-    pub fn without_excess(self) -> Self {
-        let plain = Self { excess: Excess::Deny, ..self };
-        let fastest = self.window.nanos().min(SMALL_MAX);
-        if self.is_unlimited() && self.algorithm.refills_steadily() {
-            return Self { limit: fastest, ..plain.unbounded() };
-        }
-        plain
-    }
-
     /// How long the caller of admitted hits must wait, if the bucket resets fully after
     /// `reset_after`: the time until it would have held them.
     pub fn delay(&self, reset_after: Duration) -> Duration {
@@ -336,13 +307,6 @@ impl Quota {
             }
             None => Self { limit: self.capacity_max(), ..self },
         }
-    }
-
-    /// Whether each limit has a share of a full ledger; otherwise each domain has one, as in
-    /// earlier versions. The feature level that added per-limit shares also added last-request
-    /// tracking, so one field of the log stands for both.
-    pub const fn has_share_per_limit(&self) -> bool {
-        self.tracks_last_request
     }
 
     /// The most hits that can pass at once.

@@ -5,14 +5,18 @@ use super::*;
 use crate::command::{Atomicity, ChargeOp, Command, Reply};
 use crate::descriptor::Charge;
 use crate::key::DomainTag;
+use crate::limit::LegacyRules;
 
 /// The charge of a counter that nothing else charges.
-fn charge(limit: u32, counter: u64, tracks_last_request: bool) -> Call {
+fn charge(limit: u32, counter: u64, is_by_limit: bool) -> Call {
     let spread = (u64::from(limit) << 32 | counter).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let base = charge_op(0, Charge::Hits(3));
     let op = ChargeOp {
         key: Key::from_halves(counter, spread),
-        quota: Quota { tracks_last_request, ..base.quota },
+        quota: Quota {
+            legacy: LegacyRules { shares_by_domain: !is_by_limit, ..LegacyRules::default() },
+            ..base.quota
+        },
         domain: DomainTag(limit),
         ..base
     };

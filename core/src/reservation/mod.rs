@@ -111,7 +111,7 @@ impl Reservation {
     #[inline]
     pub fn is_durable(&self) -> bool {
         self.kind != ReservationKind::Api
-            && self.parts.iter().any(|part| part.quota.is_durable() && part.quota.keeps_books)
+            && self.parts.iter().any(|part| part.quota.is_durable() && part.quota.itemizes_totals())
     }
 
     /// The key of its holds in the store.

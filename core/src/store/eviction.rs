@@ -8,9 +8,6 @@
 //! shortens the scan. A spent bucket is never evicted for its own limit, which would reopen it;
 //! without another candidate the new key is refused. It may be evicted for another limit, which is
 //! counted separately. The current request's buckets are pinned.
-//!
-//! Members of a cluster must choose alike, so [`Shard::victim_by_domain`] is how earlier versions
-//! choose, for charges that one of them might have to execute.
 
 use super::charge_request::ChargeRequest;
 use super::cold_start::SlotOrigin;
@@ -22,7 +19,7 @@ use crate::time::Now;
 
 /// Slots scanned for the best victim. Bounds the cost of inserting into a full shard, unless the
 /// limit to evict from has no bucket among them.
-const SCAN_MAX: u16 = 256;
+pub(super) const SCAN_MAX: u16 = 256;
 
 /// Spent buckets of its own limit to see before a new key is refused; so many in a row are unlikely
 /// by chance.
@@ -33,7 +30,7 @@ const SPENT_MAX: usize = 64;
 const VICTIMS_MAX: usize = 32;
 
 /// Victims that are nearly empty are taken without looking much further: an eighth of their limit.
-const NEARLY_EMPTY: u8 = 32;
+pub(super) const NEARLY_EMPTY: u8 = 32;
 
 /// Slots scanned for an expired bucket before evicting a nearly empty one. If a fifth are expired,
 /// one is almost always found.
@@ -46,11 +43,11 @@ pub(super) struct Demand<'a> {
     /// Additional bytes.
     bytes: usize,
     /// The share that needs room.
-    domain: DomainTag,
-    /// Whether limits have shares, or domains as in earlier versions.
-    is_by_limit: bool,
+    pub(super) domain: DomainTag,
+    /// See [`LegacyRules::shares_by_domain`](crate::limit::LegacyRules::shares_by_domain).
+    shares_by_domain: bool,
     /// Keys of the same request, which stay.
-    pinned: &'a [Key],
+    pub(super) pinned: &'a [Key],
 }
 
 impl<'a> Demand<'a> {
@@ -61,8 +58,8 @@ impl<'a> Demand<'a> {
         bytes: usize,
         pinned: &'a [Key],
     ) -> Self {
-        let is_by_limit = request.quota.has_share_per_limit();
-        Self { keys, bytes, domain: request.domain, is_by_limit, pinned }
+        let shares_by_domain = request.quota.legacy.shares_by_domain;
+        Self { keys, bytes, domain: request.domain, shares_by_domain, pinned }
     }
 }
 
@@ -96,10 +93,10 @@ impl Shard {
                 (false, true) => Resource::Bytes,
                 (false, false) => return Ok(()),
             };
-            let victim = if demand.is_by_limit {
-                self.victim(demand, scarce, now)
-            } else {
+            let victim = if demand.shares_by_domain {
                 self.victim_by_domain(demand, now)
+            } else {
+                self.victim(demand, scarce, now)
             };
             let Some(victim) = victim else { break };
             self.evict(victim, now);
@@ -165,50 +162,6 @@ impl Shard {
                 self.domains.weighted(slot.domain, *resource) == *used
             }
         }
-    }
-
-    /// Picks a victim as earlier versions do: a domain at or above its share evicts its own keys;
-    /// one below it evicts from a domain above.
-    fn victim_by_domain(&mut self, demand: &Demand<'_>, now: Now) -> Option<u16> {
-        let own = self.domains.number(demand.domain);
-        let domains = (self.domains.count() + usize::from(own.is_none())).max(1);
-        let keys_share = (self.bounds.keys_max / domains).max(1);
-        let bytes_share = (self.bounds.bytes_max / domains).max(1);
-        let used = |shard: &Self, domain| {
-            let used = |measure| shard.domains.used(domain, measure);
-            (used(Resource::Keys), used(Resource::Bytes))
-        };
-        let under_share = own.is_none_or(|own| {
-            let (keys, bytes) = used(self, own);
-            keys < keys_share && bytes < bytes_share
-        });
-        let mut best: Option<(u8, u16)> = None;
-        for _ in 0..SCAN_MAX.min(self.slots.cell_count()) {
-            let at = self.advance_hand();
-            let Some(slot) = self.slots.at(at) else { continue };
-            if demand.pinned.contains(&slot.key) {
-                continue;
-            }
-            if slot.origin == SlotOrigin::AssumedSpent || slot.is_expired(&self.cold_start, now) {
-                return Some(at);
-            }
-            let is_evictable = if Some(slot.domain) == own {
-                slot.fill < FULL
-            } else {
-                let (keys, bytes) = used(self, slot.domain);
-                under_share && (keys > keys_share || bytes > bytes_share)
-            };
-            if !is_evictable {
-                continue;
-            }
-            if slot.fill <= NEARLY_EMPTY {
-                return Some(at);
-            }
-            if best.is_none_or(|(fill, _)| slot.fill < fill) {
-                best = Some((slot.fill, at));
-            }
-        }
-        best.map(|(_, at)| at)
     }
 
     pub(super) fn evict(&mut self, at: u16, now: Now) {

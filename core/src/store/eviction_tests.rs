@@ -75,7 +75,7 @@ fn domains_have_shares_for_earlier_versions() {
         // Each domain's first counter is spent, so that domain cannot evict it.
         let hits = if counter == 0 { u64::from(HITS) } else { 1 };
         let mut op = charge_op(domain, counter, hits);
-        op.quota.tracks_last_request = false;
+        op.quota.legacy.shares_by_domain = true;
         shard.charge(&op, &[op.key], at(0)).unwrap();
     };
     for (domain, counters) in [(1, 66), (2, 33), (3, 1)] {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::Shard;
 use super::fixtures::{BOUNDS, LENGTH, at, operation, quota};
 use crate::descriptor::Charge;
-use crate::limit::{Algorithm, Penalty, Quota};
+use crate::limit::{Algorithm, LegacyRules, Penalty, Quota};
 use crate::time::Now;
 
 /// One quota per algorithm; the bucket is the same for any limit.
@@ -60,7 +60,7 @@ proptest! {
     #[test]
     fn changing_limits_never_exceed_the_largest(
         which in 0..3_usize,
-        tracks_last_request in any::<bool>(),
+        shares_by_domain in any::<bool>(),
         penalty in prop_oneof![Just(None), Just(Some(Penalty::back_off(Duration::from_nanos(LENGTH / 2))))],
         steps in proptest::collection::vec((0..LENGTH / 3, 1..40_u64, 0..9_u64), 1..60),
     ) {
@@ -69,7 +69,8 @@ proptest! {
         let mut now = LENGTH;
         for (pause, limit, hits) in steps {
             now += pause;
-            let quota = Quota { penalty, tracks_last_request, ..quotas(limit)[which] };
+            let legacy = LegacyRules { shares_by_domain, ..LegacyRules::default() };
+            let quota = Quota { penalty, legacy, ..quotas(limit)[which] };
             let admitted = if passes(&mut shard, quota, hits, at(now)) { hits } else { 0 };
             history.push((now, limit, admitted));
             let (mut max, mut sum) = (0, 0);

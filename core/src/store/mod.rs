@@ -16,6 +16,7 @@ mod fixtures;
 mod holds;
 mod key_range;
 mod leases;
+mod legacy;
 #[cfg(test)]
 mod limit_change_tests;
 mod preview;

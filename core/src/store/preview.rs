@@ -106,7 +106,7 @@ mod tests {
     use super::super::charge_all_or_none;
     use super::super::fixtures::{ALL, BOUNDS, LENGTH, at, operation, quota};
     use super::*;
-    use crate::limit::{ColdStartMode, Penalty};
+    use crate::limit::{ColdStartMode, LegacyRules, Penalty};
     use crate::store::Shard;
 
     proptest! {
@@ -114,7 +114,7 @@ mod tests {
         #[test]
         fn preview_matches_the_real_charge(
             steps in proptest::collection::vec((0..LENGTH, 0..30_u64, any::<bool>(), 15..25_u64), 1..40),
-            tracks_last_request in any::<bool>(),
+            shares_by_domain in any::<bool>(),
             cold_start in prop_oneof![Just(ColdStartMode::Fresh), Just(ColdStartMode::Spent)],
             penalty in prop_oneof![Just(None), Just(Some(Penalty::back_off(Duration::from_nanos(20 * LENGTH))))],
         ) {
@@ -125,7 +125,8 @@ mod tests {
                 nanos += pause;
                 let now = at(nanos);
                 let quota = |algorithm| {
-                    Quota { cold_start, penalty, tracks_last_request, ..quota(limit, algorithm) }
+                    let legacy = LegacyRules { shares_by_domain, ..LegacyRules::default() };
+                    Quota { cold_start, penalty, legacy, ..quota(limit, algorithm) }
                 };
                 let charge = |(name, algorithm)| operation((name, quota(algorithm)), Charge::Hits(hits));
                 let mut all: Vec<_> = names.into_iter().zip(ALL).map(charge).collect();

@@ -55,7 +55,7 @@ impl Shard {
         if self.refuse_new_account(&request) {
             return Err(StoreFullError);
         }
-        if quota.keeps_books && !quota.is_durable() && self.slot(request.key).is_none() {
+        if quota.accepts_late_costs && !quota.is_durable() && self.slot(request.key).is_none() {
             self.make_room(&Demand::new(&request, 1, OVERHEAD_BYTES, pinned), now)?;
         }
         self.holds.add(request.key, hold, hits);
@@ -137,7 +137,7 @@ impl Shard {
         let quota = part.quota.for_admitted();
         let request = ChargeRequest { quota: &quota, ..part.request(hits) };
         let spent = self.charge(request, pinned, now);
-        if spent.is_ok() || !(quota.keeps_books && part.is_held) {
+        if spent.is_ok() || !(quota.accepts_late_costs && part.is_held) {
             return spent;
         }
         // There was room when the hits were held, so only running requests exceed the bounds.

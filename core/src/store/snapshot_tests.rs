@@ -10,7 +10,7 @@ use super::*;
 use crate::bucket::Outcome;
 use crate::descriptor::Charge;
 use crate::key::{HoldKey, KeySecret};
-use crate::limit::{Algorithm, ColdStartMode, Penalty, Quota};
+use crate::limit::{Algorithm, ColdStartMode, LegacyRules, Penalty, Quota};
 use crate::store::{Part, charge_all_or_none, hold_all_or_none, release, settle};
 
 /// So tight that most insertions must evict.
@@ -97,9 +97,17 @@ fn limit(name: usize) -> Limit {
     let is_spent = (5..8).contains(&name);
     let cold_start = if is_spent { ColdStartMode::Spent } else { ColdStartMode::Fresh };
     // Both eviction policies.
-    let tracks_last_request = name.is_multiple_of(2);
+    let shares_by_domain = !name.is_multiple_of(2);
     let quota = fixtures::quota(limit, algorithm);
-    (NAMES[name], Quota { penalty, cold_start, tracks_last_request, ..quota })
+    (
+        NAMES[name],
+        Quota {
+            penalty,
+            cold_start,
+            legacy: LegacyRules { shares_by_domain, ..LegacyRules::default() },
+            ..quota
+        },
+    )
 }
 
 /// A shard with the reservations that are open in it.

@@ -32,8 +32,8 @@ pub struct DecideRequest {
     /// In a stream, the number that the response repeats.
     #[prost(uint64, tag = "11")]
     pub id: u64,
-    /// Makes a repeated request count once, at nodes whose health response has the header
-    /// `tollgate-deduplicates`. The sender then cancels the holds that it does not use.
+    /// Makes a repeated request count once. The sender then
+    /// cancels the holds that it does not use.
     #[prost(message, optional, tag = "12")]
     pub decision: ::core::option::Option<super::super::log::v1::Decision>,
     /// Whether the agent wants an outage reported, to apply `on_unavailable: local` with its own share.
@@ -53,7 +53,7 @@ pub struct DecideRequest {
     #[prost(message, optional, tag = "17")]
     pub bill: ::core::option::Option<super::super::log::v1::BillTag>,
     /// One bit for each of a route's descriptors whose excess goes to the next one. The domain is then
-    /// empty, so that an earlier node refuses the request instead of charging both.
+    /// empty.
     #[prost(uint32, tag = "18")]
     pub overflowing_descriptors: u32,
     /// Whether the agent waits for slots, so that a request that only finds none is not yet a denial.
@@ -201,10 +201,10 @@ pub struct ReadRecordsRequest {
     /// At most 2048 records.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<KnownRecord>,
-    /// The newest feature level whose records the agent enforces; 0 below level 9.
+    /// The newest feature level whose records the agent enforces. Nodes refuse one below 21.
     #[prost(uint32, tag = "2")]
     pub feature_level: u32,
-    /// A random number by which nodes count the agent. Older agents omit it, and count by address.
+    /// A random number by which nodes count the agent.
     #[prost(fixed64, tag = "3")]
     pub agent: u64,
 }
@@ -239,20 +239,20 @@ pub struct ReadRecordsResponse {
     /// The ID by which `DecideResponse.leader` names this node; 0 outside a cluster.
     #[prost(fixed64, tag = "8")]
     pub member: u64,
-    /// The time by which credentials and blocks expire. Older nodes omit it.
+    /// The time by which credentials and blocks expire.
     #[prost(message, optional, tag = "9")]
     pub time: ::core::option::Option<NodeTime>,
     /// Whether a revocation may have the issuer `none`, so that every token needs a lookup for that.
-    /// Older nodes omit it, and may have one.
     #[prost(bool, optional, tag = "10")]
     pub has_scoped_revocations: ::core::option::Option<bool>,
-    /// The agents that have called this node in the last minute. Older nodes omit it.
+    /// The agents that have called this node in the last minute.
     #[prost(uint32, tag = "11")]
     pub agents: u32,
     /// The voting members of the cluster; 0 outside a cluster.
     #[prost(uint32, tag = "12")]
     pub voters: u32,
-    /// Whether a request is refunded only once by all its receipts and its bill. Older nodes omit it.
+    /// Whether a request is refunded only once by all its receipts and its bill. Agents refuse a node
+    /// that does not say so.
     #[prost(bool, optional, tag = "13")]
     pub refunds_once: ::core::option::Option<bool>,
 }
@@ -418,7 +418,7 @@ pub mod agents_client {
         }
         /// Like `Decide`, for many requests. Responses come in any order, and at most 1024 requests are
         /// read ahead of them. If the node ends the stream with `STREAM_ENDED`, it has not executed the
-        /// unanswered requests. Older nodes lack this call.
+        /// unanswered requests.
         pub async fn decide_stream(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::DecideRequest>,
@@ -515,7 +515,7 @@ pub mod agents_client {
                 .insert(GrpcMethod::new("tollgate.agent.v1.Agents", "ReadBlocks"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reports the API keys that the agent has accepted. Older nodes lack this call.
+        /// Reports the API keys that the agent has accepted.
         pub async fn report_key_uses(
             &mut self,
             request: impl tonic::IntoRequest<super::ReportKeyUsesRequest>,
@@ -569,7 +569,7 @@ pub mod agents_server {
             + 'static;
         /// Like `Decide`, for many requests. Responses come in any order, and at most 1024 requests are
         /// read ahead of them. If the node ends the stream with `STREAM_ENDED`, it has not executed the
-        /// unanswered requests. Older nodes lack this call.
+        /// unanswered requests.
         async fn decide_stream(
             &self,
             request: tonic::Request<tonic::Streaming<super::DecideRequest>>,
@@ -598,7 +598,7 @@ pub mod agents_server {
             tonic::Response<super::ReadBlocksResponse>,
             tonic::Status,
         >;
-        /// Reports the API keys that the agent has accepted. Older nodes lack this call.
+        /// Reports the API keys that the agent has accepted.
         async fn report_key_uses(
             &self,
             request: tonic::Request<super::ReportKeyUsesRequest>,

@@ -22,10 +22,10 @@ pub struct RedeemResponse {
 pub struct Receipt {
     #[prost(message, optional, tag = "1")]
     pub rollback: ::core::option::Option<super::super::log::v1::Call>,
-    /// When the request is due, in nanoseconds of the log's time.
+    /// Unused.
     #[prost(uint64, tag = "2")]
     pub due: u64,
-    /// Whether the ledger remembers its use among the bills, from feature level 17 on.
+    /// Always true: the ledger remembers its use among the bills. Any other receipt is refused.
     #[prost(bool, tag = "3")]
     pub uses_bills: bool,
 }
@@ -868,7 +868,7 @@ pub mod checks_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Carries an edge's concurrent ext_authz calls, which need no credential. Older nodes lack it.
+    /// Carries an edge's concurrent ext_authz calls, which need no credential.
     #[derive(Debug, Clone)]
     pub struct ChecksClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1058,7 +1058,7 @@ pub mod checks_server {
             tonic::Status,
         >;
     }
-    /// Carries an edge's concurrent ext_authz calls, which need no credential. Older nodes lack it.
+    /// Carries an edge's concurrent ext_authz calls, which need no credential.
     #[derive(Debug)]
     pub struct ChecksServer<T> {
         inner: Arc<T>,

@@ -210,10 +210,10 @@ pub struct Quota {
     /// If true, a counter that may have been charged before its group started begins exhausted.
     #[prost(bool, tag = "7")]
     pub cold_start_spent: bool,
-    /// If true, buckets track the time and limit of their last request, and a full counter store is
-    /// shared out per limit. Otherwise it is shared out per domain.
+    /// The fields `follows_level_N` say that the entry counts by the rules of that feature level. They
+    /// are false in the entries of a lower level; `LegacyRules` in core says how those count.
     #[prost(bool, tag = "8")]
-    pub tracks_last_request: bool,
+    pub follows_level_5: bool,
     /// A token bucket also admits hits that are due within this many milliseconds.
     #[prost(uint32, tag = "9")]
     pub wait_millis: u32,
@@ -235,18 +235,15 @@ pub struct Quota {
     /// it, and the rest is a hash of its name. Requires feature level 15.
     #[prost(uint32, tag = "15")]
     pub source: u32,
-    /// If true, a durable counter keeps its grants and lines, and an admission can be settled after its
-    /// expiry. Requires feature level 16.
+    /// For an evictable counter, it says that an admission can be settled after its expiry.
     #[prost(bool, tag = "16")]
-    pub keeps_books: bool,
-    /// If true, undoing a charge also finds the hits that a sliding window has recorded as debt. Other
-    /// algorithms ignore it. Requires feature level 18.
+    pub follows_level_16: bool,
+    /// Only a sliding window has this field.
     #[prost(bool, tag = "17")]
-    pub undoes_debt: bool,
-    /// If true, a small sliding window records debt at its own time. Other algorithms ignore it.
-    /// Requires feature level 19.
+    pub follows_level_18: bool,
+    /// Only a sliding window has this field.
     #[prost(bool, tag = "18")]
-    pub has_exact_debt: bool,
+    pub follows_level_19: bool,
     /// If set, a denial bans the counter for at least this many seconds. Requires feature level 21.
     #[prost(uint32, tag = "19")]
     pub ban_seconds: u32,
@@ -279,9 +276,9 @@ pub struct LongTerm {
     /// If true, hits that overdraw are rolled back when another limit denies the request.
     #[prost(bool, tag = "9")]
     pub is_overdraft_undone: bool,
-    /// If true, daily totals expire by their number instead of their date. Requires feature level 14.
+    /// See Quota.follows_level_5.
     #[prost(bool, tag = "10")]
-    pub keeps_old_days: bool,
+    pub follows_level_14: bool,
     /// The most unused hits that roll over; or with the highest bit set, their percentage of the quota.
     /// Requires feature level 21.
     #[prost(uint64, tag = "11")]
@@ -289,10 +286,9 @@ pub struct LongTerm {
     /// The values of the second key that get their own counter. Requires feature level 21.
     #[prost(uint32, tag = "12")]
     pub values_max: u32,
-    /// If true, a rollback leaves a durable counter as if the charge had never been made. Requires
-    /// feature level 23.
+    /// See Quota.follows_level_5.
     #[prost(bool, tag = "13")]
-    pub has_exact_refunds: bool,
+    pub follows_level_23: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -868,15 +864,15 @@ pub struct Account {
     pub other_limits: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint32, repeated, tag = "19")]
     pub other_thresholds: ::prost::alloc::vec::Vec<u32>,
-    /// See LongTerm.keeps_old_days.
+    /// If true, daily totals expire by their number instead of their date.
     #[prost(bool, tag = "20")]
     pub keeps_old_days: bool,
     /// See Quota.source.
     #[prost(uint32, tag = "21")]
     pub source: u32,
-    /// See Quota.keeps_books. The fields below require it.
+    /// If true, the counter keeps its grants and lines. The fields below require it.
     #[prost(bool, tag = "22")]
-    pub keeps_books: bool,
+    pub itemizes_totals: bool,
     /// The highest limit under which a denial was noted.
     #[prost(uint64, optional, tag = "23")]
     pub denied_limit: ::core::option::Option<u64>,
@@ -914,7 +910,8 @@ pub struct Account {
     /// Requires feature level 22.
     #[prost(message, repeated, tag = "36")]
     pub refundable: ::prost::alloc::vec::Vec<Refundable>,
-    /// See LongTerm.has_exact_refunds. The fields below require it.
+    /// If true, a rollback leaves the counter as if the charge had never been made. The fields below
+    /// require it.
     #[prost(bool, tag = "37")]
     pub has_exact_refunds: bool,
     #[prost(message, repeated, tag = "38")]

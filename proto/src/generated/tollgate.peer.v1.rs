@@ -888,7 +888,8 @@ pub struct PingResponse {
     /// The groups that this node leads, if the cluster has a layout.
     #[prost(message, repeated, tag = "15")]
     pub groups: ::prost::alloc::vec::Vec<GroupReport>,
-    /// This node's wall clock, in nanoseconds since the Unix epoch; zero from earlier versions.
+    /// This node's wall clock, in nanoseconds since the Unix epoch. Versions below feature level 13
+    /// send none, and their responses are ignored.
     #[prost(fixed64, tag = "20")]
     pub wall: u64,
     /// Why other members' data fences this node's cluster; empty if it does not.
@@ -904,8 +905,7 @@ pub struct PingResponse {
     /// Absent from versions that always spread them.
     #[prost(bool, optional, tag = "24")]
     pub has_room: ::core::option::Option<bool>,
-    /// The index of the last entry of group 0 that this node has applied. Absent from earlier
-    /// versions.
+    /// The index of the last entry of group 0 that this node has applied.
     #[prost(uint64, optional, tag = "25")]
     pub meta_applied: ::core::option::Option<u64>,
 }
@@ -1194,8 +1194,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Append"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Messages that must not queue behind entries: votes, leadership transfers, and the heartbeats of
-        /// older members. Newer ones send theirs through an `Append` on the same connection.
+        /// Messages that must not queue behind entries: votes, leadership transfers, and probes of a log.
         pub async fn beat(
             &mut self,
             request: impl tonic::IntoRequest<super::BeatRequest>,
@@ -1360,8 +1359,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Change"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reads a member's recent activity, for an operator at another member. Older versions return
-        /// UNIMPLEMENTED.
+        /// Reads a member's recent activity, for an operator at another member.
         pub async fn inspect(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectRequest>,
@@ -1387,7 +1385,7 @@ pub mod peer_client {
             self.inner.unary(req, path, codec).await
         }
         /// Measures the round-trip time, and exchanges the state needed to route calls around a fault.
-        /// Older versions return UNIMPLEMENTED, and a removed node returns FAILED_PRECONDITION.
+        /// A removed node returns FAILED_PRECONDITION.
         pub async fn ping(
             &mut self,
             request: impl tonic::IntoRequest<super::PingRequest>,
@@ -1409,7 +1407,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tollgate.peer.v1.Peer", "Ping"));
             self.inner.unary(req, path, codec).await
         }
-        /// The heartbeats of all groups between two members, in one direction. Requires feature level 12.
+        /// The heartbeats of all groups between two members, in one direction.
         pub async fn heartbeats(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Heartbeat>,
@@ -1432,7 +1430,7 @@ pub mod peer_client {
             self.inner.client_streaming(req, path, codec).await
         }
         /// Reads a part of a counter group, for a member that has no replica of it. The responses are the
-        /// frames of a snapshot. Requires feature level 12.
+        /// frames of a snapshot.
         pub async fn read(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadRequest>,
@@ -1485,8 +1483,7 @@ pub mod peer_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
         ) -> std::result::Result<tonic::Response<Self::AppendStream>, tonic::Status>;
-        /// Messages that must not queue behind entries: votes, leadership transfers, and the heartbeats of
-        /// older members. Newer ones send theirs through an `Append` on the same connection.
+        /// Messages that must not queue behind entries: votes, leadership transfers, and probes of a log.
         async fn beat(
             &self,
             request: tonic::Request<super::BeatRequest>,
@@ -1535,19 +1532,18 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::ChangeRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
-        /// Reads a member's recent activity, for an operator at another member. Older versions return
-        /// UNIMPLEMENTED.
+        /// Reads a member's recent activity, for an operator at another member.
         async fn inspect(
             &self,
             request: tonic::Request<super::InspectRequest>,
         ) -> std::result::Result<tonic::Response<super::InspectResponse>, tonic::Status>;
         /// Measures the round-trip time, and exchanges the state needed to route calls around a fault.
-        /// Older versions return UNIMPLEMENTED, and a removed node returns FAILED_PRECONDITION.
+        /// A removed node returns FAILED_PRECONDITION.
         async fn ping(
             &self,
             request: tonic::Request<super::PingRequest>,
         ) -> std::result::Result<tonic::Response<super::PingResponse>, tonic::Status>;
-        /// The heartbeats of all groups between two members, in one direction. Requires feature level 12.
+        /// The heartbeats of all groups between two members, in one direction.
         async fn heartbeats(
             &self,
             request: tonic::Request<tonic::Streaming<super::Heartbeat>>,
@@ -1559,7 +1555,7 @@ pub mod peer_server {
             + std::marker::Send
             + 'static;
         /// Reads a part of a counter group, for a member that has no replica of it. The responses are the
-        /// frames of a snapshot. Requires feature level 12.
+        /// frames of a snapshot.
         async fn read(
             &self,
             request: tonic::Request<super::ReadRequest>,

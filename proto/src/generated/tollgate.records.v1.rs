@@ -141,8 +141,7 @@ pub struct Secret {
     #[prost(uint64, optional, tag = "5")]
     pub until: ::core::option::Option<u64>,
 }
-/// A call with an idempotency key has created or rotated an API key. Earlier versions store this
-/// record without reading it.
+/// A call with an idempotency key has created or rotated an API key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IssueReceipt {
     #[prost(string, tag = "1")]
@@ -293,7 +292,6 @@ pub struct Rollout {
     pub started: u64,
     #[prost(uint64, tag = "11")]
     pub changed: u64,
-    /// Older nodes drop the following fields when they write the record.
     /// The time since the rollout last advanced, and the highest step that was held in that time.
     #[prost(uint64, tag = "12")]
     pub held_millis: u64,
@@ -306,7 +304,7 @@ pub struct Rollout {
     #[prost(fixed32, repeated, tag = "15")]
     pub replaced_endpoints: ::prost::alloc::vec::Vec<u32>,
     /// Whether a configuration change has reset the rollout to not started. The phase is then
-    /// ROLLED_BACK, for compatibility with older nodes and edges.
+    /// ROLLED_BACK.
     #[prost(bool, tag = "16")]
     pub reset: bool,
 }
@@ -522,8 +520,7 @@ pub enum Status {
     Active = 0,
     Suspended = 1,
     Revoked = 2,
-    /// Active, but only for `allow_from`. Earlier versions ignore that field, and read an unknown
-    /// status as REVOKED.
+    /// Active, but only for `allow_from`.
     Restricted = 3,
 }
 impl Status {

@@ -14,8 +14,8 @@ use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::{Charge, HITS_MAX};
 use tollgate_core::key::{DomainTag, Fingerprint, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, ColdStartMode, Excess, Penalty, Period, Quota, QuotaSource, SMALL_MAX, Storage,
-    Unit, Window,
+    Algorithm, ColdStartMode, Excess, LegacyRules, Penalty, Period, Quota, QuotaSource, SMALL_MAX,
+    Storage, Unit, Window,
 };
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
@@ -94,7 +94,7 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
                 } else {
                     ColdStartMode::Spent
                 },
-                tracks_last_request: quota_mode,
+                legacy: LegacyRules { shares_by_domain: !quota_mode, ..LegacyRules::default() },
                 excess: match number % 4 {
                     2 => Excess::Queue { millis: 300 },
                     3 if shadow => Excess::Allow,
@@ -109,7 +109,7 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
             let domain = DomainTag(domain % 3);
             let text = text.into();
             let quota = Quota { source: QuotaSource(u32::from(slot.0) % 6), ..quota };
-            let tier = quota.keeps_books.then(|| format!("tier {}", slot.0 % 3).into());
+            let tier = quota.itemizes_totals().then(|| format!("tier {}", slot.0 % 3).into());
             ChargeOp {
                 charge,
                 domain,
@@ -134,10 +134,13 @@ fn long_term(number: u64, plain: Quota) -> Quota {
         period: if window.name().is_some() { period } else { Period::default() },
         storage,
         is_metered: number > 10,
-        notifies: plain.tracks_last_request,
-        keeps_old_days: number > 12,
-        keeps_books: number > 11,
-        has_exact_refunds: number > 12,
+        notifies: !plain.legacy.shares_by_domain,
+        legacy: LegacyRules {
+            expires_days_by_date: number <= 12,
+            has_plain_totals: number <= 11,
+            has_inexact_refunds: number <= 12,
+            ..LegacyRules::default()
+        },
         excess: if number == 13 { Excess::Record } else { Excess::Deny },
         ..Quota::per_window(plain.limit, window)
     }

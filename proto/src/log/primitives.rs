@@ -6,8 +6,8 @@ use tollgate_core::command::GroupBounds;
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::limit::{
-    Algorithm, Alignment, ColdStartMode, Excess, Overflow, Penalty, Period, Portion, Quota,
-    QuotaSource, Storage, Thresholds, Window,
+    Algorithm, Alignment, ColdStartMode, Excess, LegacyRules, Overflow, Penalty, Period, Portion,
+    Quota, QuotaSource, Storage, Thresholds, Window,
 };
 use tollgate_core::store::Weights;
 use tollgate_core::time::{LogTime, Now, Wall, saturating_nanos};
@@ -87,6 +87,7 @@ impl From<&Quota> for wire::Quota {
         };
         let ((limit, limit_64), (burst, burst_64)) =
             (large::split(quota.limit), large::split(burst));
+        let is_sliding = quota.algorithm == Algorithm::SlidingWindow;
         Self {
             limit,
             limit_64,
@@ -101,7 +102,7 @@ impl From<&Quota> for wire::Quota {
                 Some(Penalty::BackOff { .. }) | None => 0,
             },
             cold_start_spent: quota.cold_start == ColdStartMode::Spent,
-            tracks_last_request: quota.tracks_last_request,
+            follows_level_5: !quota.legacy.shares_by_domain,
             wait_millis: if let Excess::Queue { millis } = quota.excess {
                 millis.into()
             } else {
@@ -110,10 +111,9 @@ impl From<&Quota> for wire::Quota {
             unlimited: quota.is_unlimited(),
             overdraws: quota.overdraws(),
             source: quota.source.0,
-            keeps_books: quota.keeps_books,
-            // Other algorithms ignore these two flags, so their entries omit them.
-            undoes_debt: quota.undoes_debt && quota.algorithm == Algorithm::SlidingWindow,
-            has_exact_debt: quota.has_exact_debt && quota.algorithm == Algorithm::SlidingWindow,
+            follows_level_16: quota.itemizes_totals(),
+            follows_level_18: is_sliding && !quota.legacy.keeps_undone_debt,
+            follows_level_19: is_sliding && !quota.legacy.rounds_debt_times,
             overflow: match quota.overflow {
                 Overflow::None => wire::Overflow::None,
                 Overflow::First => wire::Overflow::First,
@@ -158,6 +158,13 @@ impl TryFrom<wire::Quota> for Quota {
                 return Err(MalformedError::Unknown { what: "overflow", found: quota.overflow });
             }
         };
+        let is_sliding = algorithm == Algorithm::SlidingWindow;
+        let legacy = LegacyRules {
+            shares_by_domain: !quota.follows_level_5,
+            keeps_undone_debt: is_sliding && !quota.follows_level_18,
+            rounds_debt_times: is_sliding && !quota.follows_level_19,
+            ..LegacyRules::default()
+        };
         let read = Self {
             algorithm,
             overflow,
@@ -168,7 +175,6 @@ impl TryFrom<wire::Quota> for Quota {
             } else {
                 ColdStartMode::Fresh
             },
-            tracks_last_request: quota.tracks_last_request,
             excess: if quota.unlimited {
                 Excess::Allow
             } else if quota.overdraws {
@@ -177,9 +183,8 @@ impl TryFrom<wire::Quota> for Quota {
                 Excess::queue(Duration::from_millis(quota.wait_millis.into()))
             },
             source: QuotaSource(quota.source),
-            keeps_books: quota.keeps_books,
-            undoes_debt: quota.undoes_debt || algorithm != Algorithm::SlidingWindow,
-            has_exact_debt: quota.has_exact_debt || algorithm != Algorithm::SlidingWindow,
+            accepts_late_costs: quota.follows_level_16,
+            legacy,
             ..Self::per_window(limit, read_window(quota.window)?)
         };
         quota.long_term.map_or(Ok(read), |more| read_long_term(read, more))
@@ -208,8 +213,8 @@ fn write_long_term(quota: &Quota) -> wire::LongTerm {
         storage: storage.into(),
         is_metered: quota.is_metered,
         notifies: quota.notifies,
-        keeps_old_days: quota.keeps_old_days,
-        has_exact_refunds: quota.has_exact_refunds,
+        follows_level_14: !quota.legacy.expires_days_by_date,
+        follows_level_23: !quota.legacy.has_inexact_refunds,
         rollover: quota.rollover.map_or(0, Portion::to_bits),
         values_max: quota.values_max.into(),
         is_overdraft_undone: quota.excess == Excess::Record,
@@ -238,14 +243,22 @@ fn read_long_term(quota: Quota, more: wire::LongTerm) -> Result<Quota, Malformed
         return unknown("utc_offset", more.utc_offset);
     };
     let boundaries = [more.first_start, more.second_start, more.second_end];
+    let is_durable = storage != Storage::Evictable;
+    let follows_level_16 = quota.accepts_late_costs;
+    let legacy = LegacyRules {
+        expires_days_by_date: !more.follows_level_14,
+        has_plain_totals: is_durable && !follows_level_16,
+        has_inexact_refunds: !more.follows_level_23,
+        ..quota.legacy
+    };
     Ok(Quota {
         window,
         storage,
         period: Period { boundaries, utc_offset },
         is_metered: more.is_metered,
         notifies: more.notifies,
-        keeps_old_days: more.keeps_old_days,
-        has_exact_refunds: more.has_exact_refunds,
+        accepts_late_costs: follows_level_16 && !is_durable,
+        legacy,
         rollover: (more.rollover > 0).then(|| read_portion(more.rollover)).transpose()?,
         values_max: narrow("values_max", more.values_max)?,
         excess: if more.is_overdraft_undone { Excess::Record } else { quota.excess },

@@ -13,7 +13,7 @@ use tollgate_proto::log::{SavedPart, chunks};
 
 use super::Backup;
 use super::format::{self, BackupError, FrameWriter, Header, Manifest, Section, Sections};
-use crate::meta::{LEVEL_OF_BILLS, MetaChunks, MetaState};
+use crate::meta::{MetaChunks, MetaState};
 
 /// Bytes of counters in a chunk. Other threads get the core after each one.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -72,7 +72,6 @@ impl Source {
         let mut all = vec![Section { bytes, records, ..Section::default() }];
         match self.counters {
             Counters::Shards { parts, bills, .. } => {
-                let bills = if header.level < LEVEL_OF_BILLS { Bills::default() } else { bills };
                 all.push(write_shards(&mut frames, parts, &bills)?);
             }
             Counters::Groups(groups) => {

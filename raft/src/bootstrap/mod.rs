@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use self::position::{InheritedPosition, rank};
 pub(crate) use self::rpc::{
     BootstrapOutcome, JoinOutcome, hello_all, hello_one, relay_join, request_bootstrap,
-    request_change, request_join,
+    request_change, request_join, too_old,
 };
 pub(crate) use self::stored_logs::{StoredLog, StoredLogs};
 pub(crate) use self::time_recovery::{ObservedTime, recover_time};

@@ -13,8 +13,8 @@ use super::{InheritedPosition, LocalNode, ObservedTime, PeerInfo};
 use crate::codec;
 use crate::group::GroupId;
 use crate::meta::{
-    ClusterId, ClusterSpec, GROUPS_MAX, Incarnation, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX,
-    is_valid_name,
+    ClusterId, ClusterSpec, GROUPS_MAX, Incarnation, LEVEL_FLOOR, LEVEL_MIN, MEMBERS_MAX,
+    NAME_BYTES_MAX, is_valid_name,
 };
 use crate::network::{Contacts, PeerPool, Refusal};
 use crate::progress::LeaderCommit;
@@ -55,7 +55,7 @@ pub(crate) async fn hello_all(peers: &PeerPool, local: &LocalNode) -> BTreeMap<S
     };
     let (mut responses, mut contacts) = (BTreeMap::new(), Contacts::default());
     for (name, result) in join_all(local.peers.iter().map(call)).await {
-        match result.and_then(reject_removed) {
+        match result.and_then(reject_removed).and_then(reject_outdated) {
             Ok(response) => {
                 contacts.incarnations.insert(response.id);
                 contacts
@@ -87,6 +87,22 @@ fn reject_removed(response: PeerInfo) -> Result<PeerInfo, HelloError> {
     Err(HelloError { refusal: Refusal::NoResponse, reason: reason.to_owned() })
 }
 
+/// Treats a node below the floor as unreachable, so that it counts for no majority.
+fn reject_outdated(response: PeerInfo) -> Result<PeerInfo, HelloError> {
+    if response.level >= LEVEL_FLOOR {
+        return Ok(response);
+    }
+    Err(HelloError { refusal: Refusal::TooOld, reason: too_old(response.level) })
+}
+
+/// Why a member that agrees at most to `level` is refused, and what to do.
+pub(crate) fn too_old(level: u32) -> String {
+    format!(
+        "it supports at most feature level {level}, but this version needs {LEVEL_FLOOR}; upgrade \
+         that member, and remove its `cluster.max_feature_level`"
+    )
+}
+
 /// Sends a hello to the node expected to be `name`. `rival` is an incarnation that wants to replace
 /// it.
 pub(crate) async fn hello_one(
@@ -112,7 +128,9 @@ pub(crate) async fn hello_one(
             Ok(Ok(response)) => match parse_hello(response.into_inner()) {
                 Some(response) => {
                     if response.name == name {
-                        peers.named(name, address).record_wall(response.wall);
+                        let peer = peers.named(name, address);
+                        peer.record_wall(response.wall);
+                        peer.record_level(response.level);
                     }
                     return Ok(response);
                 }

@@ -3,8 +3,6 @@
 //! A group knows only the keys of its own calls. So a request also claims its key in the one group
 //! that the key's hash selects. It goes on without the claim if that group does not respond.
 
-use std::sync::atomic::Ordering;
-
 use tollgate_core::command::{Call, Command, CommandError, DecisionTag, Idempotency};
 use tollgate_core::idempotency::KEY_BYTES_MAX;
 use tollgate_core::key::{Fingerprint, KeySecret};
@@ -12,7 +10,6 @@ use tollgate_core::key::{Fingerprint, KeySecret};
 use super::dispatch::CallTiming;
 use super::traits::GroupId;
 use super::{CallError, Gateway};
-use crate::meta::LEVEL_OF_DECISIONS;
 
 pub(super) const CONFLICT: CallError = CallError::Rejected(CommandError::Conflict);
 
@@ -40,7 +37,7 @@ impl Gateway {
         timing: CallTiming,
     ) -> Result<Option<Claim>, CallError> {
         let Some(key) = &call.idempotency else { return Ok(None) };
-        if self.groups.len() < 2 || !self.has_claims() {
+        if self.groups.len() < 2 {
             return Ok(None);
         }
         let group = 1 + (hash(&key.key).low() % self.groups.len() as u64) as GroupId;
@@ -58,24 +55,14 @@ impl Gateway {
     pub(super) async fn free_key(&self, group: GroupId, call: &Call, timing: CallTiming) -> bool {
         let timing = self.until_done(timing);
         let forget = Call { idempotency: call.idempotency.clone(), ..Call::new(Command::Forget) };
-        self.has_claims() && self.call_group(group, &forget, timing).await.is_ok()
-    }
-
-    /// Tells the gateway the cluster's feature level, before a call with an idempotency key.
-    pub fn set_feature_level(&self, level: u32) {
-        self.feature_level.store(level, Ordering::Relaxed);
-    }
-
-    /// Whether the feature level has claims, and all nodes divide a request into the same steps.
-    pub(super) fn has_claims(&self) -> bool {
-        self.feature_level.load(Ordering::Relaxed) >= LEVEL_OF_DECISIONS
+        self.call_group(group, &forget, timing).await.is_ok()
     }
 }
 
 /// A call that counts once for all attempts of `request`. `number` counts the steps in its group.
 pub(super) fn step_call(request: &Call, number: u8, purpose: Purpose, command: Command) -> Call {
     let idempotency = request.idempotency.as_ref().map(|key| {
-        // A failed call leaves its key free. A first step has the keys of earlier versions.
+        // A failed call leaves its key free. A first step has the key of its request.
         let suffix = match purpose {
             Purpose::Take | Purpose::Retake => "",
             Purpose::Undo => "~undone",

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tollgate_core::bucket::Bucket;
 use tollgate_core::command::HashSlot;
 use tollgate_core::key::DomainTag;
-use tollgate_core::limit::{Algorithm, ColdStartMode, Penalty, Unit, Window};
+use tollgate_core::limit::{Algorithm, ColdStartMode, LegacyRules, Penalty, Unit, Window};
 
 use super::*;
 
@@ -242,7 +242,7 @@ fn quotas() -> impl Strategy<Value = Quota> {
                 counts_refused,
                 penalty,
                 cold_start,
-                tracks_last_request: notes_requests,
+                legacy: LegacyRules { shares_by_domain: !notes_requests, ..LegacyRules::default() },
                 ..Quota::per_window(limit, window)
             }
         },

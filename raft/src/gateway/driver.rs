@@ -74,8 +74,7 @@ impl Driver<'_> {
         if !call.may_repeat() && self.is_known_denial().await? {
             return Ok(false);
         }
-        let is_undivided = call.idempotency.is_some() && !gateway.has_claims();
-        let rounds = self.request.rounds(gateway.groups.len(), is_undivided);
+        let rounds = self.request.rounds(gateway.groups.len());
         if rounds.iter().flatten().count() > 1 {
             gateway.stats.multi_group.inc();
             if self.is_resumable() && self.request.rule != Atomicity::Independent {
@@ -273,7 +272,7 @@ impl Driver<'_> {
                 Err(error) => *error == CallError::TimedOut,
             };
             if is_unknown {
-                error = if gateway.has_claims() { CallError::TimedOut } else { error };
+                error = CallError::TimedOut;
                 continue;
             }
             let undone = self.undo(&without_key, taken).await;

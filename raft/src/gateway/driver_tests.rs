@@ -150,15 +150,6 @@ async fn refund_precedes_the_hit_on_its_counter() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn earlier_level_keeps_one_step_for_each_group() {
-    let fixture = Fixture::start(1, 3);
-    fixture.node(1).set_feature_level(crate::meta::LEVEL_OF_OLD_DAYS);
-    let charges = vec![hits(0, per_hour(9), 1), billed(3, 9), billed(1, 9)];
-    assert!(is_allowed(&fixture, 1, with_key(atomic(charges), "k")).await);
-    assert_eq!([1, 2, 3].map(|group| fixture.entries(group)), [1, 1, 0]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn void_refunds_every_group_and_clears_cached_denials() {
     let fixture = Fixture::start(3, 3);
     tokio::time::advance(MS).await;

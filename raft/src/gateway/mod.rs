@@ -37,7 +37,7 @@ pub mod traits;
 mod wire;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -169,7 +169,6 @@ pub struct Gateway {
     denials: Arc<DenialCache>,
     stats: Arc<GatewayStats>,
     reservations: AtomicU64,
-    feature_level: AtomicU32,
 }
 
 /// The gateway's per-group state.
@@ -207,7 +206,6 @@ impl Gateway {
             denials,
             stats,
             reservations,
-            feature_level: AtomicU32::new(crate::meta::LEVEL_MAX),
         };
         (Arc::new(gateway), tasks)
     }

@@ -105,12 +105,7 @@ async fn acknowledged_reservation_is_not_released() {
 }
 
 fn credits(limit: u64) -> Quota {
-    Quota {
-        window: Window::ENDLESS,
-        storage: Storage::Durable,
-        keeps_books: true,
-        ..per_hour(limit)
-    }
+    Quota { window: Window::ENDLESS, storage: Storage::Durable, ..per_hour(limit) }
 }
 
 #[tokio::test(start_paused = true)]

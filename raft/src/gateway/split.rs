@@ -4,7 +4,6 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{ChargeOp, Combiner, Command, DescriptorMatch, HashSlot};
 use tollgate_core::decision::Modes;
 use tollgate_core::descriptor::Charge;
-use tollgate_core::limit::QuotaSource;
 use tollgate_core::time::Now;
 
 use super::traits::GroupId;
@@ -140,12 +139,7 @@ pub(super) fn undo_command(
     let spent = ops.iter().zip(outcomes).filter(is_spent);
     let (charges, before): (Vec<_>, Vec<_>) = spent.map(|(op, it)| (op.clone(), it.before)).unzip();
     let count = charges.len() as u64;
-    // Quotas have sources from the feature level that has `Undo`.
-    let command = match charges.iter().any(|op| op.quota.source == QuotaSource::UNKNOWN) {
-        true => Command::RollBack { charges, charged_at },
-        false => Command::Undo { charges, before, charged_at },
-    };
-    (count > 0).then_some((command, count))
+    (count > 0).then_some((Command::Undo { charges, before, charged_at }, count))
 }
 
 #[cfg(test)]

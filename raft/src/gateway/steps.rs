@@ -80,9 +80,8 @@ impl<'a> Request<'a> {
         self.steps(groups, |at| at >= self.holds.len() && self.kind(at) == Kind::Queued).len() > 1
     }
 
-    /// The rounds in order. The steps of a round run at once. If the request `is_undivided`, each
-    /// group charges its part in one step, as a node of an earlier version would for its retry.
-    pub(super) fn rounds(&self, groups: usize, is_undivided: bool) -> Vec<Vec<Step>> {
+    /// The rounds in order. The steps of a round run at once.
+    pub(super) fn rounds(&self, groups: usize) -> Vec<Vec<Step>> {
         let mut whole = self.steps(groups, |_| true);
         if whole.is_empty() {
             whole.push(Step {
@@ -105,10 +104,7 @@ impl<'a> Request<'a> {
         }
         // The charges of one counter keep their order.
         let shared_kind = |at: usize| {
-            let is_tied = |other: &usize| {
-                self.ops[*other].key == self.ops[at].key
-                    || is_undivided && group(*other) == group(at)
-            };
+            let is_tied = |other: &usize| self.ops[*other].key == self.ops[at].key;
             charges
                 .clone()
                 .filter(is_tied)
@@ -128,7 +124,7 @@ impl<'a> Request<'a> {
         rounds.push(others(&[Kind::Unconditional, Kind::Plain]));
         for Step { part, .. } in others(&[Kind::Billed]) {
             let can_hold = part.positions.iter().all(|at| self.kind(*at) == Kind::Billed);
-            rounds.push(vec![Step { part, is_deferred: can_hold && !is_undivided }]);
+            rounds.push(vec![Step { part, is_deferred: can_hold }]);
         }
         rounds.push(others(&[Kind::Queued]));
         rounds.push(self.steps(groups, |at| at >= charges.start && is_last(at)));

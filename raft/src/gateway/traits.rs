@@ -73,8 +73,8 @@ pub struct GroupSummary {
     pub needs_stamp: bool,
 }
 
-/// Reads a group's equal part of the store's capacity, and the cluster's feature level.
-pub type ReadCapacity = Arc<dyn Fn() -> (GroupBounds, u32) + Send + Sync>;
+/// Reads a group's equal part of the store's capacity.
+pub type ReadCapacity = Arc<dyn Fn() -> GroupBounds + Send + Sync>;
 
 /// Reads the members' wall clocks; `None` until a majority of them is known.
 pub type ReadClocks = Arc<dyn Fn() -> Option<MajorityTime> + Send + Sync>;

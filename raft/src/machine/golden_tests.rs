@@ -5,6 +5,7 @@
 mod accounts;
 mod bans;
 mod hex;
+mod since;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,8 +21,8 @@ use tollgate_core::descriptor::Charge;
 use tollgate_core::key::{DomainTag, Key, ReservationId};
 use tollgate_core::lease::{LeaseId, Renewal, RoundTrip};
 use tollgate_core::limit::{
-    Algorithm, ColdStartMode, Excess, Mode, Penalty, Period, Quota, QuotaSource, Storage, Unit,
-    Window,
+    Algorithm, ColdStartMode, Excess, LegacyRules, Mode, Penalty, Period, Quota, QuotaSource,
+    Storage, Unit, Window,
 };
 use tollgate_core::replica::{Batch, Session};
 use tollgate_core::time::{LogTime, Now, Wall};
@@ -30,13 +31,7 @@ use tollgate_proto::log::{decode_batch, encode_batch};
 use self::hex::{read_hex, write_hex};
 use super::{Effects, GroupState};
 use crate::meta::tests::{incarnation, three_members};
-use crate::meta::{
-    ClusterId, LEVEL_MAX, LEVEL_OF_ADMISSIONS, LEVEL_OF_BLOCKS, LEVEL_OF_CLOCK_REPAIRS,
-    LEVEL_OF_COLD_STARTS, LEVEL_OF_CUSTOMERS, LEVEL_OF_DECISIONS, LEVEL_OF_EXACT_DEBT,
-    LEVEL_OF_LEASES, LEVEL_OF_NOTED_REQUESTS, LEVEL_OF_OLD_DAYS, LEVEL_OF_RECORDS,
-    LEVEL_OF_REPLICAS, LEVEL_OF_RESIZING, LEVEL_OF_ROUND_TRIPS, LEVEL_OF_UNDONE_DEBT,
-    LEVEL_OF_WEIGHTS, Layout, META_GROUP, MetaState, Precondition, RecordWrite,
-};
+use crate::meta::{ClusterId, LEVEL_MAX, Layout, META_GROUP, MetaState, Precondition, RecordWrite};
 use crate::snapshot::{GroupRef, SnapshotDecoder, SnapshotEncoder};
 use crate::types::{SnapshotMeta, log_id};
 
@@ -57,9 +52,12 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
             algorithm,
             counts_refused: false,
             penalty,
-            tracks_last_request: false,
-            undoes_debt: algorithm != Algorithm::SlidingWindow,
-            has_exact_debt: algorithm != Algorithm::SlidingWindow,
+            legacy: LegacyRules {
+                shares_by_domain: true,
+                keeps_undone_debt: algorithm == Algorithm::SlidingWindow,
+                rounds_debt_times: algorithm == Algorithm::SlidingWindow,
+                ..LegacyRules::default()
+            },
             source: QuotaSource::UNKNOWN,
             ..Quota::per_window(10, window)
         },
@@ -78,7 +76,7 @@ fn batches(level: u32) -> Vec<Batch> {
     let bounds = GroupBounds { keys_max: 1_000, bytes_max: 1 << 20, reservations_max: 10 };
     let leveled = |number, charge| {
         let mut charging = charging(number, charge);
-        charging.quota.tracks_last_request = level >= LEVEL_OF_NOTED_REQUESTS;
+        charging.quota.legacy.shares_by_domain = level < since::NOTED_REQUESTS;
         charging
     };
     let each = |charges| Command::Charge { charges, atomicity: Atomicity::Independent };
@@ -89,17 +87,17 @@ fn batches(level: u32) -> Vec<Batch> {
         Command::Penalize { charges: vec![leveled(4, Charge::Hits(1))] },
         Command::Tick,
     ];
-    if level >= LEVEL_OF_COLD_STARTS {
+    if level >= since::COLD_STARTS {
         let mut spent = leveled(7, Charge::Hits(1));
         spent.quota.cold_start = ColdStartMode::Spent;
         commands.push(each(vec![spent]));
     }
-    if level >= LEVEL_OF_LEASES {
+    if level >= since::LEASES {
         let lease = |number, seq, spent| {
             let mut op = leveled(number, Charge::Hits(0));
             op.quota.limit = 100;
             let round_trip = RoundTrip::new(Duration::from_millis(150));
-            let round_trip = (level >= LEVEL_OF_ROUND_TRIPS).then_some(round_trip);
+            let round_trip = (level >= since::ROUND_TRIPS).then_some(round_trip);
             let renewal = Renewal {
                 id: LeaseId { holder: 8, number },
                 seq,
@@ -114,28 +112,28 @@ fn batches(level: u32) -> Vec<Batch> {
             .push(Command::Renew { leases: (9..12).map(|number| lease(number, 1, 0)).collect() });
         commands.push(Command::Renew { leases: vec![lease(9, 2, 4)] });
     }
-    if level >= LEVEL_OF_RESIZING {
+    if level >= since::RESIZING {
         commands.extend(resizes(level, bounds));
     }
-    commands.extend((level >= LEVEL_OF_BLOCKS).then(|| each(excessive().collect())));
-    if level >= LEVEL_OF_ADMISSIONS {
+    commands.extend((level >= since::BLOCKS).then(|| each(excessive().collect())));
+    if level >= since::ADMISSIONS {
         commands.extend(admissions());
     }
-    if level >= LEVEL_OF_CUSTOMERS {
+    if level >= since::CUSTOMERS {
         commands.extend(accounts::commands(level));
     }
-    if level >= LEVEL_OF_CLOCK_REPAIRS {
+    if level >= since::CLOCK_REPAIRS {
         commands.extend(clock_repair());
     }
     let mut calls: Vec<_> = commands.into_iter().map(Call::new).collect();
-    if level >= LEVEL_OF_DECISIONS {
+    if level >= since::DECISIONS {
         calls.extend(decisions(time_of(calls.len())));
     }
     calls.extend(accounts::bills(level, time_of(calls.len())));
-    if level >= LEVEL_OF_UNDONE_DEBT {
+    if level >= since::UNDONE_DEBT {
         calls.extend(undone_debts(time_of(calls.len())).map(Call::new));
     }
-    calls.extend((level >= LEVEL_OF_EXACT_DEBT).then(exact_debt));
+    calls.extend((level >= since::EXACT_DEBT).then(exact_debt));
     calls.extend(bans::calls(level));
     calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
     calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
@@ -169,13 +167,14 @@ fn decisions(charged_at: Now) -> [Call; 4] {
     ]
 }
 
-/// The debts of two sliding windows, of which the one without the flag keeps its hits.
+/// The debts of two sliding windows, of which the one under the old rule keeps its hits.
 fn undone_debts(charged_at: Now) -> [Command; 2] {
-    let debt = |number, undoes_debt| {
-        let op = charging(number, Charge::Hits(99));
-        ChargeOp { quota: Quota { undoes_debt, ..op.quota.with_overdraft() }, ..op }
+    let debt = |number, keeps_undone_debt| {
+        let mut op = charging(number, Charge::Hits(99));
+        op.quota.legacy.keeps_undone_debt = keeps_undone_debt;
+        ChargeOp { quota: op.quota.with_overdraft(), ..op }
     };
-    let charges = vec![debt(700, true), debt(703, false)];
+    let charges = vec![debt(700, false), debt(703, true)];
     [
         Command::Charge { charges: charges.clone(), atomicity: Atomicity::Independent },
         Command::Undo { charges, before: vec![0; 2], charged_at },
@@ -184,7 +183,8 @@ fn undone_debts(charged_at: Now) -> [Command; 2] {
 
 fn exact_debt() -> Call {
     let mut op = charging(706, Charge::Hits(99));
-    op.quota = Quota { has_exact_debt: true, ..op.quota.with_overdraft() };
+    op.quota = op.quota.with_overdraft();
+    op.quota.legacy.rounds_debt_times = false;
     Call::new(Command::Charge { charges: vec![op], atomicity: Atomicity::Independent })
 }
 
@@ -211,7 +211,8 @@ fn admissions() -> Vec<Command> {
     };
     let large = |number| {
         let op = op(number, 1 << 32);
-        let quota = Quota { limit: 1 << 35, tracks_last_request: true, ..op.quota };
+        let legacy = LegacyRules { shares_by_domain: false, ..op.quota.legacy };
+        let quota = Quota { limit: 1 << 35, legacy, ..op.quota };
         ChargeOp { quota: quota.with_burst(1 << 35).unwrap_or(quota), ..op }
     };
     let debt = |op: ChargeOp| ChargeOp { quota: op.quota.with_overdraft(), ..op };
@@ -261,7 +262,8 @@ fn resizes(level: u32, bounds: GroupBounds) -> Vec<Command> {
     let charges = |numbers: std::ops::Range<u64>, tag| {
         let charge = |number: u64| {
             let mut op = charging(3 * number, Charge::Hits(number % 10 + 1));
-            (op.domain, op.quota.tracks_last_request) = (DomainTag(tag), true);
+            op.domain = DomainTag(tag);
+            op.quota.legacy.shares_by_domain = false;
             op
         };
         Command::Charge {
@@ -271,7 +273,7 @@ fn resizes(level: u32, bounds: GroupBounds) -> Vec<Command> {
     };
     let mut commands =
         vec![resize(9_000, false, None), charges(10..120, 1), resize(64, true, None)];
-    if level >= LEVEL_OF_WEIGHTS {
+    if level >= since::WEIGHTS {
         commands.extend([resize(1_024, false, Some(341)), charges(120..134, 2)]);
         commands.extend([charges(140..148, 1), resize(512, true, Some(341))]);
     }
@@ -280,7 +282,7 @@ fn resizes(level: u32, bounds: GroupBounds) -> Vec<Command> {
 
 /// The entries that a leader of group 0 may write, at levels that have records.
 fn meta_entries(level: u32) -> Vec<Bytes> {
-    if level < LEVEL_OF_RECORDS {
+    if level < since::RECORDS {
         return Vec::new();
     }
     let write = |key: &'static str, value: Option<&'static str>, expects| RecordWrite {
@@ -306,7 +308,7 @@ fn meta_entries(level: u32) -> Vec<Bytes> {
         ]),
         MetaState::join_entry(&incarnation(9, "b"), 2),
     ];
-    if level >= LEVEL_OF_REPLICAS {
+    if level >= since::REPLICAS {
         entries.insert(1, reconfigure);
     }
     entries
@@ -320,8 +322,7 @@ fn clock_repair() -> [Command; 2] {
         Command::TopUp { op, .. } => Some(AccountUpdate { key: op.key, action }),
         _ => None,
     };
-    let updates =
-        accounts::commands(LEVEL_OF_CLOCK_REPAIRS).into_iter().filter_map(redate).collect();
+    let updates = accounts::commands(since::CLOCK_REPAIRS).into_iter().filter_map(redate).collect();
     [Command::SetClock, Command::UpdateAccounts { updates }]
 }
 

@@ -22,7 +22,7 @@ pub const RECORDS_MAX: usize = 3_000;
 /// Bytes of all keys and values together, at most.
 pub const RECORDS_BYTES_MAX: usize = 512 << 20;
 
-/// Records beyond [`RECORDS_MAX`], from [`LEVEL_OF_SPARE_RECORDS`](super::LEVEL_OF_SPARE_RECORDS)
+/// Records beyond [`RECORDS_MAX`], from feature level 4
 /// on: writers leave them to what must be written even then, such as a revocation.
 pub const RECORDS_SPARE: usize = RECORDS_MAX / 10;
 

@@ -137,7 +137,15 @@ pub(super) fn unreachable(reason: &dyn Display) -> RPCError<TypeConfig> {
 }
 
 impl PeerNetwork {
+    fn require_support(&self) -> Rpc<()> {
+        if self.peer.is_supported() {
+            return Ok(());
+        }
+        Err(unreachable(&"the member has not shown that it supports the cluster's feature level"))
+    }
+
     async fn beat(&self, kind: RequestKind, option: &RPCOption) -> Rpc<ResponseKind> {
+        self.require_support()?;
         let mut client = self.peer.control();
         let request = message::BeatRequest { route: Some(self.route.clone()), kind: Some(kind) };
         let timeout = option.hard_ttl().min(self.timing.timeout(RESPONSE_TIMEOUT));
@@ -176,6 +184,7 @@ impl PeerNetwork {
         vote: &VoteOf<TypeConfig>,
         snapshot: SnapshotOf<TypeConfig, SnapshotData>,
     ) -> Result<SnapshotResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.require_support()?;
         let begin = message::SnapshotBegin {
             route: Some(self.route.clone()),
             vote: Some(codec::vote(vote)),
@@ -230,6 +239,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
+        if let Err(error) = self.require_support() {
+            return Box::pin(std::future::ready(Err(error)));
+        }
         if let Some(ref mut heartbeats) = self.heartbeats {
             let (peer, timing, route) = (&*self.peer, &*self.timing, &self.route);
             let next = move |(mut input, heartbeats): (S, &'s mut HeartbeatStream)| async move {

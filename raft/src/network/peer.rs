@@ -16,7 +16,7 @@ use super::connections::{Client, Connections};
 use super::link::Link;
 use super::transport::Target;
 use crate::group::GroupId;
-use crate::meta::META_GROUP;
+use crate::meta::{LEVEL_FLOOR, META_GROUP};
 use crate::types::{Instant, NodeId};
 
 /// The pings that the round trip is estimated from.
@@ -48,6 +48,17 @@ struct State {
     has_disk_fault: bool,
     report: Option<Arc<PingResponse>>,
     announced: Option<Target>,
+    support: Support,
+}
+
+/// Whether a peer can read what this node writes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Support {
+    /// The peer has not responded since this node started.
+    Unknown,
+    Supported,
+    /// The peer agrees at most to this feature level, which is below [`LEVEL_FLOOR`].
+    TooOld(u32),
 }
 
 impl Peer {
@@ -62,6 +73,7 @@ impl Peer {
             has_disk_fault: false,
             report: None,
             announced: None,
+            support: Support::Unknown,
         };
         Self {
             state: Mutex::new(state),
@@ -136,7 +148,7 @@ impl Peer {
         self.state.lock().has_disk_fault
     }
 
-    /// Whether this incarnation responds, as far as the peer's version tells.
+    /// Whether this incarnation responds.
     pub(crate) fn is_responsive_as(&self, id: NodeId) -> bool {
         let state = self.state.lock();
         !state.is_silent && state.report.as_ref().is_none_or(|report| report.id == id)
@@ -147,7 +159,7 @@ impl Peer {
         self.fell_silent.notified()
     }
 
-    /// The response to the last ping; `None` if the peer is silent or an older version.
+    /// The response to the last ping; `None` if the peer is silent.
     pub(crate) fn report(&self) -> Option<Arc<PingResponse>> {
         self.state.lock().report.clone()
     }
@@ -161,15 +173,38 @@ impl Peer {
         *self.wall.lock() = Some((wall, Instant::now()));
     }
 
-    pub(crate) fn record_response(&self, elapsed: Duration, report: Option<PingResponse>) {
-        if let Some(report) = report.as_ref().filter(|report| report.wall != 0) {
-            self.record_wall(Wall::from_nanos(report.wall).plus(elapsed / 2));
+    /// Whether the peer may get entries and requests for votes. A member that was down while the
+    /// others raised the level can return with an old version, which would misread them.
+    pub(super) fn is_supported(&self) -> bool {
+        self.state.lock().support == Support::Supported
+    }
+
+    /// The peer's highest feature level, if that is below [`LEVEL_FLOOR`].
+    pub(crate) fn outdated_level(&self) -> Option<u32> {
+        match self.state.lock().support {
+            Support::TooOld(level) => Some(level),
+            Support::Unknown | Support::Supported => None,
         }
+    }
+
+    /// Notes the highest feature level that the peer has named in a hello.
+    pub(crate) fn record_level(&self, level: u32) {
+        self.state.lock().support =
+            if level < LEVEL_FLOOR { Support::TooOld(level) } else { Support::Supported };
+    }
+
+    pub(crate) fn record_response(&self, elapsed: Duration, report: PingResponse) {
+        self.record_wall(Wall::from_nanos(report.wall).plus(elapsed / 2));
         let mut state = self.state.lock();
         state.samples.truncate(SAMPLES - 1);
         state.samples.push_front(elapsed);
-        state.has_disk_fault = report.as_ref().is_some_and(|it| !it.disk_fault.is_empty());
-        (state.is_silent, state.report) = (false, report.map(Arc::new));
+        state.has_disk_fault = !report.disk_fault.is_empty();
+        state.is_silent = false;
+        state.report = Some(Arc::new(report));
+        // Only a version that reads all levels from the floor on answers a ping in this form.
+        if state.support == Support::Unknown {
+            state.support = Support::Supported;
+        }
     }
 
     pub(crate) fn record_silence(&self) {

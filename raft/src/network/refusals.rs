@@ -35,17 +35,20 @@ pub enum Refusal {
     OwnSecretRejected,
     /// A peer did not answer this node, or nobody did at its address.
     NoResponse,
+    /// This node refused a peer whose feature level is below the floor.
+    TooOld,
 }
 
 impl Refusal {
     /// Every variant.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::WrongSecret,
         Self::NotMember,
         Self::Connections,
         Self::AuthTimeout,
         Self::OwnSecretRejected,
         Self::NoResponse,
+        Self::TooOld,
     ];
 
     /// Who refused (`node` or `peer`) and why, as labels of a metric.
@@ -57,6 +60,7 @@ impl Refusal {
             Self::AuthTimeout => ("node", "silent"),
             Self::OwnSecretRejected => ("peer", "secret"),
             Self::NoResponse => ("peer", "no_answer"),
+            Self::TooOld => ("node", "version"),
         }
     }
 }
@@ -116,6 +120,9 @@ impl RefusalStats {
                     "member `{name}` rejected this node: {reason}"
                 );
             }
+            Refusal::TooOld if rounds == 1 => {
+                log!(events::PEER_TOO_OLD, name, "refused member `{name}`: {reason}");
+            }
             Refusal::NoResponse if rounds == warn_at => {
                 log!(events::PEER_UNANSWERED, name, "member `{name}` is unreachable: {reason}");
             }
@@ -135,7 +142,7 @@ impl RefusalStats {
         self.seen.lock().insert(name.to_owned());
         let before = self.unreachable.lock().remove(name);
         let was_logged = |(refusal, rounds): (Refusal, u32)| {
-            refusal == Refusal::OwnSecretRejected || rounds >= ROUNDS_LOGGED
+            refusal != Refusal::NoResponse || rounds >= ROUNDS_LOGGED
         };
         if before.is_some_and(was_logged) {
             log!(events::PEER_ANSWERS, name, "member `{name}` is now reachable");
@@ -156,7 +163,10 @@ mod tests {
             }
         }
         let totals = refusals.totals();
-        assert_eq!(totals.iter().map(|(_, count)| *count).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6]);
+        assert_eq!(
+            totals.iter().map(|(_, count)| *count).collect::<Vec<_>>(),
+            [1, 2, 3, 4, 5, 6, 7]
+        );
         let labels: BTreeSet<_> = totals.iter().map(|(refusal, _)| refusal.labels()).collect();
         assert_eq!(labels.len(), Refusal::ALL.len());
     }

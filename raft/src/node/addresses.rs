@@ -110,11 +110,8 @@ async fn first_responder(
 ) -> Option<Arc<Connections>> {
     let probe = |target| async move {
         let connections = node.peers.connect(target);
-        let is_match = match ping(node, name, &connections).await.ok()? {
-            Some(report) => id.is_none_or(|id| id == report.id),
-            // An older version does not say who it is, and may have taken over a learned address.
-            None => id.is_none() && connections.target.ip.is_none(),
-        };
+        let report = ping(node, name, &connections).await.ok()?;
+        let is_match = id.is_none_or(|id| id == report.id);
         is_match.then_some(connections)
     };
     let probes: FuturesUnordered<_> = targets.into_iter().map(probe).collect();

@@ -16,13 +16,12 @@ use crate::bootstrap;
 use crate::events::{self, log};
 use crate::group::{Group, GroupId, GroupSlot};
 use crate::meta::{
-    ClusterId, ClusterSpec, Incarnation, LEVEL_OF_CHANGE_SENDERS, META_GROUP, MetaState,
-    NAME_BYTES_MAX, NO_INCARNATION, is_valid_name,
+    ClusterId, ClusterSpec, Incarnation, META_GROUP, MetaState, NAME_BYTES_MAX, is_valid_name,
 };
 use crate::network::{NetworkFactory, misrouted};
 use crate::types::NodeId;
 
-/// The leader's response to a change from a non-member. Released versions compare this text, so it
+/// The leader's response to a change from a non-member. The sender compares this text, so it
 /// is part of the protocol.
 pub(super) const SENDER_REMOVED: &str =
     "the calling node's incarnation is not in the cluster: it was removed or replaced";
@@ -240,7 +239,7 @@ pub(super) async fn handle_change(
         .kind
         .ok_or_else(|| Status::invalid_argument("the change request has no field `kind`"))?;
     let change = ClusterChange::from_message(kind);
-    if !may_change(&running, request.from) {
+    if !running.is_listed(request.from) {
         // Only the leader is sure to know all members.
         require_leader(&running, &change)?;
         node.peers.refusals.count_non_member(request.from);
@@ -248,12 +247,6 @@ pub(super) async fn handle_change(
     }
     let result = apply(node, &running, &change).await?;
     Ok(message::ChangeResponse { refused: result.err().unwrap_or_default() })
-}
-
-/// Whether this incarnation may request changes. Older feature levels do not name the sender.
-fn may_change(running: &RunningGroups, from: NodeId) -> bool {
-    let is_old = running.membership.spec().level() < LEVEL_OF_CHANGE_SENDERS;
-    from == NO_INCARNATION && is_old || running.is_listed(from)
 }
 
 /// The group that a change affects, and the term in which this node leads it.

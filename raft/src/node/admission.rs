@@ -14,7 +14,9 @@ use super::{Phase, auto_join};
 use crate::bootstrap;
 use crate::events::{self, log};
 use crate::group::ProposeError;
-use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState, NO_INCARNATION};
+use crate::meta::{
+    ClusterId, ClusterSpec, Incarnation, LEVEL_FLOOR, LEVEL_MIN, MetaState, NO_INCARNATION,
+};
 use crate::network::misrouted;
 use crate::types::{Member, NodeId};
 
@@ -87,7 +89,8 @@ pub(super) async fn admit(
     let member = request
         .member
         .ok_or_else(|| Status::invalid_argument("the join request has no field `member`"))?;
-    let (level, supported) = (running.membership.spec().level(), request.level.max(LEVEL_MIN));
+    let level = running.membership.spec().level().max(LEVEL_FLOOR);
+    let supported = request.level.max(LEVEL_MIN);
     if level > supported {
         let refused = format!(
             "the cluster requires feature level {level}, but this node supports at most \

@@ -48,8 +48,7 @@ pub struct AutoJoin {
 }
 
 impl AutoJoin {
-    /// Whether a refusal ends once the members have a new file, or one of them leaves. Older
-    /// members send the same text.
+    /// Whether a refusal ends once the members have a new file, or one of them leaves.
     pub fn is_lack_of_room(refusal: &str) -> bool {
         refusal.contains(NO_ROOM)
     }

@@ -13,6 +13,7 @@ use super::group_reports::count_loop;
 use super::groups::RunningGroups;
 use super::init_groups::{finish_bootstrap, finish_join, init_counter_groups};
 use super::inner::{InitialState, NodeInner};
+use super::levels::{common_level, level_loop, refuse_outdated_peers};
 use super::log_positions::{save_log_positions, track_log_positions};
 use super::options::StartError;
 use super::readiness::readiness_loop;
@@ -25,7 +26,7 @@ use crate::bootstrap::{
     next_unlisted_action,
 };
 use crate::events::{self, log};
-use crate::meta::{ClusterId, ClusterSpec, Incarnation, LEVEL_MIN, MetaState};
+use crate::meta::{ClusterId, ClusterSpec, Incarnation};
 #[cfg(test)]
 use crate::sim::bugs;
 use crate::types::{Member, NodeId};
@@ -44,9 +45,6 @@ const BOOTSTRAP_ATTEMPTS: u32 = 5;
 
 /// Longest wait for an entry of group 0.
 pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Interval for checking whether the feature level can be raised.
-const LEVEL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How a node got its groups.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -118,39 +116,6 @@ async fn run_member(node: &NodeInner) {
         biased;
         () = wait_removed(node) => retire(node).await,
         () = background => {}
-    }
-}
-
-/// The highest feature level that all responders support.
-fn common_level<'a>(responses: impl IntoIterator<Item = (&'a String, &'a PeerInfo)>) -> u32 {
-    responses.into_iter().map(|(_, peer)| peer.level).min().unwrap_or(LEVEL_MIN)
-}
-
-/// Raises the cluster's feature level when all members know a newer one, where this node leads
-/// group 0. Runs as long as the node.
-async fn level_loop(node: &NodeInner) {
-    loop {
-        node.peers.timing().sleep(LEVEL_INTERVAL).await;
-        let Some(running) = node.running() else { return };
-        let meta = &running.meta;
-        let (spec, Some(term)) = (running.membership.spec(), meta.is_leader()) else { continue };
-        if spec.level() >= node.options.level() {
-            continue;
-        }
-        let responses = bootstrap::hello_all(&node.peers, &node.local_with_members()).await;
-        let responds = |id| responses.values().any(|peer| peer.id == id);
-        let level = common_level(&responses);
-        if level > spec.level() && spec.members().iter().all(|member| responds(member.id)) {
-            let raised = meta.propose(term, MetaState::raise_level_entry(level));
-            if let Ok(Ok(_)) = tokio::time::timeout(PROPOSE_TIMEOUT, raised).await {
-                log!(
-                    events::FEATURE_LEVEL_RAISED,
-                    level,
-                    "raised the cluster's feature level; versions that do not support it can no \
-                     longer join"
-                );
-            }
-        }
     }
 }
 
@@ -272,6 +237,11 @@ fn choose_action(
         false => next_action(local, responses),
     };
     let lacks_data = node.options.requires_data && node.state.lock().inherited.is_none();
+    if !matches!(action, BootstrapAction::Join { .. })
+        && let Err(reason) = refuse_outdated_peers(node)
+    {
+        return BootstrapAction::Refused(reason);
+    }
     let checked = match &action {
         BootstrapAction::Bootstrap(_) if lacks_data || node.may_strand_unlisted() => {
             node.check_empty_bootstrap()
@@ -300,7 +270,7 @@ async fn bootstrap_cluster(
     let spec = new_spec(node, local, ids, now).map_err(|error| error.to_string())?;
     let spec = spec
         .ok_or("the nodes that responded do not form a valid cluster; check `cluster.members`")?;
-    let spec = spec.with_level(common_level(responses)).unwrap_or(spec);
+    let spec = spec.with_level(common_level(responses.values())).unwrap_or(spec);
     let mut failure = String::new();
     for _ in 0..BOOTSTRAP_ATTEMPTS {
         match bootstrap::request_bootstrap(&node.peers, local, &spec, after).await {

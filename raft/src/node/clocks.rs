@@ -141,9 +141,7 @@ impl NodeInner {
             if one.member.name == self.options.name {
                 return Some(own);
             }
-            let peer = self.peers.member(&one.member);
-            // An earlier version answers pings without its clock.
-            peer.wall().or_else(|| peer.round_trip().map(|_| own))
+            self.peers.member(&one.member).wall()
         };
         MajorityTime::new(spec.members().iter().filter_map(read).collect(), spec.members().len())
     }

@@ -41,7 +41,7 @@ pub(super) async fn write_snapshot(node: &NodeInner, dir: PathBuf) -> Result<Vec
     }
     let Some(running) = node.running() else { return copy_stored(node, dir).await };
     let target = Target::open(node, dir, running.cluster)?;
-    let mut survivors = Survivors::find(node, &running).await;
+    let survivors = Survivors::find(node, &running).await;
     let mut stale = Vec::new();
     let mut missing = Vec::new();
     for group in META_GROUP..=running.membership.spec().groups() {
@@ -122,8 +122,6 @@ struct Survivors<'a> {
     node: &'a NodeInner,
     running: &'a RunningGroups,
     members: Vec<Incarnation>,
-    /// Those that have sent group 0. Older versions do not, and omit the ends of their other logs.
-    whole_logs: BTreeSet<NodeId>,
 }
 
 impl<'a> Survivors<'a> {
@@ -137,11 +135,11 @@ impl<'a> Survivors<'a> {
                 members.push(Incarnation { id: peer.id, member: Member { name, address } });
             }
         }
-        Self { node, running, members, whole_logs: BTreeSet::new() }
+        Self { node, running, members }
     }
 
     /// The newest replica of a group, and whether it has all committed entries.
-    async fn read_newest(&mut self, group: GroupId) -> Option<(Snapshot, bool)> {
+    async fn read_newest(&self, group: GroupId) -> Option<(Snapshot, bool)> {
         let nothing = Selection::Keys(BTreeSet::new());
         let probes: Vec<_> = self.members.iter().map(|it| self.read(it, group, &nothing)).collect();
         let probes = join_all(probes).await;
@@ -149,15 +147,11 @@ impl<'a> Survivors<'a> {
         for (member, probe) in self.members.iter().zip(probes) {
             ends.extend(probe.map(|probe| (member, probe.meta.last_log_id)));
         }
-        if group == META_GROUP {
-            self.whole_logs.extend(ends.iter().map(|(member, _)| member.id));
-        }
         ends.sort_by_key(|(_, last)| std::cmp::Reverse(*last));
         for (member, _) in &ends {
             let Some(copy) = self.read(member, group, &Selection::All).await else { continue };
             let is_covered = |id: &&NodeId| {
-                self.whole_logs.contains(id)
-                    && ends.iter().any(|(it, last)| it.id == **id && *last <= copy.meta.last_log_id)
+                ends.iter().any(|(it, last)| it.id == **id && *last <= copy.meta.last_log_id)
             };
             let voters = copy.meta.last_membership.membership().get_joint_config();
             let is_current =

@@ -14,7 +14,7 @@ use super::groups::RunningGroups;
 use super::init_groups::lacks_first_entry;
 use super::inner::{InitialState, NodeInner};
 use super::{admin, inspect, ping, record_writes};
-use crate::bootstrap::{InheritedPosition, rank};
+use crate::bootstrap::{InheritedPosition, rank, too_old};
 use crate::codec;
 use crate::group::{Committed, Group, GroupId, ProposeError};
 use crate::heartbeats::commit_message;
@@ -215,6 +215,12 @@ impl NodeInner {
                 "the receiving node has restarted and is still confirming its cluster membership",
             ));
         }
+        if let Some(sender) = running.membership.spec().member(route.from)
+            && let Some(level) = self.peers.member(sender).outdated_level()
+        {
+            let reason = too_old(level);
+            return Err(Status::failed_precondition(format!("refused the sender: {reason}")));
+        }
         Ok(running)
     }
 
@@ -237,7 +243,7 @@ impl NodeInner {
             self.check_empty_bootstrap()?;
         }
         if self.stored_logs().forbids_bootstrap() {
-            return Err("the receiving node stores counters or damaged files, which a new cluster would discard; upgrade all members".into());
+            return Err("the receiving node stores counters or damaged files, which a new cluster would discard".into());
         }
         if spec.member(request.from).is_none() {
             return Err("the node that bootstraps the cluster is not in the list of members".into());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use tollgate_proto::peer as message;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::inner::NodeInner;
 use crate::meta::Incarnation;
@@ -53,10 +53,6 @@ async fn inspect(
     let mut client = peer.snapshot.clone();
     match tokio::time::timeout(timeout, client.inspect(request)).await {
         Ok(Ok(response)) => Ok(response.into_inner().activity),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => {
-            Err("the member's version of Tollgate does not report traffic statistics; upgrade it"
-                .to_owned())
-        }
         Ok(Err(status)) => Err(peer.dial_error().unwrap_or_else(|| status.message().to_owned())),
         Err(_) => Err(format!("the member did not respond within {} ms", timeout.as_millis())),
     }

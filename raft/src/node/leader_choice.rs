@@ -159,8 +159,7 @@ impl LeaderChoice {
             let has_room = match self.peers.member(member) {
                 _ if *id == self.local => self.has_room(),
                 peer if peer.is_silent() => continue,
-                // An earlier version would hand the groups back.
-                peer => peer.report()?.has_room?,
+                peer => peer.report()?.has_room(),
             };
             let rank = preferred.iter().position(|name| *name == member.name);
             if (rank.is_some() || preferred.is_empty() && !self.options.is_unlisted(&member.name))
@@ -228,8 +227,8 @@ impl Survey {
         ranked
     }
 
-    /// The number of a member's links that work in both directions. An older version does not
-    /// report its links, so it gets no credit for a member that any other one misses.
+    /// The number of a member's links that work in both directions. A member without a report
+    /// gets no credit for one that any other misses.
     fn links(&self, from: &Candidate) -> usize {
         let misses = |one: &Candidate, other: &Candidate| {
             one.id != other.id

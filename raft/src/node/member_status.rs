@@ -70,7 +70,7 @@ fn list(node: &NodeInner, running: &RunningGroups) -> Vec<MemberStatus> {
                 MemberState::DiskFault(report.disk_fault.clone())
             }
             Some(report) if !report.is_ready => MemberState::Unready,
-            // Older versions send no report, and one late ping is no outage.
+            // One late ping is no outage.
             None if !contacts.incarnations.contains(id) => MemberState::Down,
             Some(_) | None => MemberState::Up,
         };

@@ -37,6 +37,7 @@ mod init_groups;
 mod inner;
 mod inspect;
 mod leader_choice;
+mod levels;
 mod links;
 mod log_positions;
 mod member_status;

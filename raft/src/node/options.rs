@@ -13,7 +13,7 @@ use super::restore::Recovery;
 use super::settings::Settings;
 use crate::group::GroupId;
 use crate::machine::{ApplyWatcher, configure};
-use crate::meta::{GROUPS_MAX, LEVEL_MAX, LEVEL_MIN, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
+use crate::meta::{GROUPS_MAX, LEVEL_FLOOR, LEVEL_MAX, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
 use crate::network::{ClusterSecret, Dial, Incoming};
 use crate::snapshot::BlockingExecutor;
 use crate::timing::Timers;
@@ -132,7 +132,7 @@ const UNUSED_TIMER_MILLIS: u64 = 600_000;
 impl NodeOptions {
     /// The newest feature level that this node agrees to.
     pub(super) fn level(&self) -> u32 {
-        self.level_max.map_or(LEVEL_MAX, |max| max.clamp(LEVEL_MIN, LEVEL_MAX))
+        self.level_max.map_or(LEVEL_MAX, |max| max.clamp(LEVEL_FLOOR, LEVEL_MAX))
     }
 
     /// Validates the options and builds openraft's configuration.

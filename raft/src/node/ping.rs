@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tollgate_core::time::saturating_nanos;
 use tollgate_core::traffic::round_trip::is_outlier;
 use tollgate_proto::peer::{GroupLeader, PingRequest, PingResponse};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::groups::RunningGroups;
 use super::inner::NodeInner;
@@ -116,12 +116,12 @@ async fn ping_loop(node: &Arc<NodeInner>, name: &str, peer: &Arc<Peer>) {
     }
 }
 
-/// Pings the node `name`. The response is `None` from a version that knows no pings.
+/// Pings the node `name`.
 pub(super) async fn ping(
     node: &NodeInner,
     name: &str,
     connections: &Connections,
-) -> Result<Option<PingResponse>, PingError> {
+) -> Result<PingResponse, PingError> {
     let options = &node.options;
     let address = options.peers.get(&options.name).cloned().unwrap_or_default();
     let request = PingRequest { name: options.name.clone(), address };
@@ -129,18 +129,19 @@ pub(super) async fn ping(
     let response =
         match timeout(node.peers.timing().timeout(PING_TIMEOUT), client.ping(request)).await {
             Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => return Ok(None),
             Ok(Err(_)) | Err(_) => return Err(PingError),
         };
     let clusters = ClusterId::from_bytes(&response.cluster).zip(node.running());
+    // A version below the floor sends no clock.
     let is_valid = response.name == name
+        && response.wall != 0
         && clusters.is_none_or(|(theirs, running)| theirs == running.cluster)
         && response.leaders.len() <= 1 + GROUPS_MAX as usize
         && response.groups.len() <= GROUPS_MAX as usize
         && response.groups.iter().all(|group| group.limits.len() <= group_reports::LIMITS_MAX)
         && response.groups.iter().all(|group| group.stalled.len() <= MEMBERS_MAX)
         && response.addresses.len() <= 2 * MEMBERS_MAX;
-    if is_valid { Ok(Some(response)) } else { Err(PingError) }
+    if is_valid { Ok(response) } else { Err(PingError) }
 }
 
 /// Updates the node's timing, and its groups' view of the leaders, from the latest pings.

@@ -16,8 +16,7 @@ use super::settings::Poll;
 use super::stalls;
 use crate::events::{self, log};
 use crate::meta::{
-    ClusterSpec, Health, Incarnation, LEVEL_OF_REPLICAS, Layout, MetaState, Names, Observed,
-    next_layout,
+    ClusterSpec, Health, Incarnation, LEVEL_FLOOR, Layout, MetaState, Names, Observed, next_layout,
 };
 use crate::types::Instant;
 
@@ -62,7 +61,9 @@ pub(super) async fn rebalance_loop(node: &NodeInner) {
             }
             behind.update(names);
         }
-        if let Some(term) = running.meta.is_leader().filter(|_| spec.level() >= LEVEL_OF_REPLICAS) {
+        if spec.level() >= LEVEL_FLOOR
+            && let Some(term) = running.meta.is_leader()
+        {
             let poll = Poll::take(node, &spec);
             let is_needed = spec.layout().is_some() || poll.replicas().is_some();
             let observed = is_needed.then(|| observe(node, &running, &spec, &failed, &behind));

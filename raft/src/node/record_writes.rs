@@ -10,8 +10,7 @@ use super::inner::NodeInner;
 use super::ping::{meta_applied, ping};
 use crate::group::{Committed, ProposeError};
 use crate::meta::{
-    LEVEL_OF_RECORDS, META_GROUP, MetaState, Precondition, RecordWrite, WriteRejection,
-    decode_result,
+    META_GROUP, MetaState, Precondition, RecordWrite, WriteRejection, decode_result,
 };
 
 /// Longest wait for a leader and its answer.
@@ -46,12 +45,6 @@ pub enum WriteError {
     /// A key, a value or all of them together are beyond their bounds, or a key is duplicated.
     #[error("the change is too large to store, or writes the same record twice")]
     TooLong,
-    /// Not all members know of such records yet.
-    #[error(
-        "the cluster's feature level is too low for this change; upgrade all members, and \
-         remove `cluster.max_feature_level`"
-    )]
-    LevelTooLow,
     /// There is no room for more records.
     #[error(
         "the store for API keys, admin tokens, revocations and rollouts is full; delete \
@@ -94,9 +87,6 @@ pub(super) async fn write(node: &NodeInner, writes: Vec<RecordWrite>) -> Result<
         return Err(WriteError::Removed);
     }
     let running = node.running().ok_or(WriteError::NoResponse)?;
-    if running.membership.spec().level() < LEVEL_OF_RECORDS {
-        return Err(WriteError::LevelTooLow);
-    }
     let meta = &running.meta;
     if meta.disk.fault().is_some() {
         return Err(WriteError::DiskFault);
@@ -128,7 +118,7 @@ pub(super) async fn spread(node: &NodeInner) {
     let waits = others.map(async |other| {
         let peer = node.peers.member(&other.member);
         while !peer.is_silent()
-            && let Ok(Some(report)) = ping(node, &other.member.name, &peer.connections()).await
+            && let Ok(report) = ping(node, &other.member.name, &peer.connections()).await
             && report.meta_applied.is_some_and(|applied| applied < index)
         {
             tokio::time::sleep(SPREAD_INTERVAL).await;
@@ -140,10 +130,10 @@ pub(super) async fn spread(node: &NodeInner) {
 
 /// Waits until this node has every write that any member has acknowledged; false if it cannot know.
 ///
-/// It commits a write whose precondition fails, which changes nothing and which every version reads.
+/// It commits a write whose precondition fails, which changes nothing.
 pub(super) async fn catch_up(node: &NodeInner) -> bool {
     let Some(running) = node.running().filter(|_| !node.is_fenced()) else { return false };
-    if node.is_single() || running.membership.spec().level() < LEVEL_OF_RECORDS {
+    if node.is_single() {
         return true;
     }
     let precondition = Precondition::Revision(u64::MAX);
@@ -168,7 +158,7 @@ pub(super) async fn catch_up(node: &NodeInner) -> bool {
 ///
 /// [`WriteError`].
 pub fn parse_write_reply(reply: &[u8]) -> Result<u64, WriteError> {
-    decode_result(reply).ok_or(WriteError::LevelTooLow)?.map_err(|refused| match refused {
+    decode_result(reply).ok_or(WriteError::TooLong)?.map_err(|refused| match refused {
         WriteRejection::Conflict { which, revision } => WriteError::Conflict { which, revision },
         WriteRejection::Full => WriteError::Full,
     })

@@ -105,16 +105,6 @@ fn every_node_reads_its_own_writes() {
 }
 
 #[test]
-fn old_member_blocks_record_writes() {
-    let old = |name: &str| NodeOptions { level_max: (name == "b").then_some(2), ..options(name) };
-    simulate(32, old, |nodes| async move {
-        nodes.wait_members(&NAMES).await;
-        let written = nodes.node("a").write(vec![write("k", "v", Precondition::Any)]).await;
-        assert_eq!(written, Err(WriteError::LevelTooLow));
-    });
-}
-
-#[test]
 fn node_tracks_its_record_staleness() {
     simulate(33, options, |nodes| async move {
         nodes.wait_members(&NAMES).await;

@@ -11,10 +11,11 @@ use super::bootstrap::{HELLO_INTERVAL, set_phase};
 use super::groups::RunningGroups;
 use super::init_groups::{init_counter_groups, is_cluster_gone};
 use super::inner::NodeInner;
+use super::levels::{reach_floor, refuse_outdated_peers};
 use super::stranded::two_clusters;
 use crate::bootstrap::{self, LocalNode, PeerInfo, recover_time};
 use crate::events::{self, log};
-use crate::meta::Placement;
+use crate::meta::{LEVEL_FLOOR, Placement};
 #[cfg(test)]
 use crate::sim::bugs::{self, InjectedBug};
 use crate::types::NodeId;
@@ -39,7 +40,8 @@ const BETTER_LOG_DELAY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 ///
-/// If an operator must choose between two clusters, or the data directory cannot be written.
+/// If an operator must choose between two clusters, a running member is too old for the level that
+/// this node needs, or the data directory cannot be written.
 pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Result<bool, String> {
     let local = node.local();
     let others = local.peers.keys().filter(|name| **name != local.name).cloned();
@@ -48,6 +50,9 @@ pub(super) async fn rejoin(node: &Arc<NodeInner>, running: &RunningGroups) -> Re
     loop {
         let local = node.local_with_members();
         let responses = bootstrap::hello_all(&node.peers, &local).await;
+        if running.membership.spec().level() < LEVEL_FLOOR {
+            refuse_outdated_peers(node)?;
+        }
         let is_same_cluster = |peer: &&PeerInfo| peer.cluster == Some(running.cluster);
         let members: Vec<_> = responses.values().filter(is_same_cluster).collect();
         if is_replaced(running, members.iter().copied())
@@ -146,6 +151,7 @@ pub(super) async fn wait_to_serve(
     is_over: impl Fn(&LocalNode, &BTreeMap<String, PeerInfo>) -> bool,
 ) -> bool {
     let serves = async {
+        reach_floor(node, running).await;
         // The stored vote names a leader too, but that one may be long gone.
         while !running.can_serve(node) {
             tokio::time::sleep(POLL_INTERVAL).await;

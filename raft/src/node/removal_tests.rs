@@ -144,10 +144,6 @@ fn leader_refuses_changes_by_non_members() {
         nodes.wait_members(&NAMES).await;
         let (leader, _) = nodes.leader(&NAMES, META_GROUP).unwrap();
         let node = nodes.node(leader);
-        wait_until("all know who they are", || {
-            node.spec().unwrap().level() >= crate::meta::LEVEL_OF_CHANGE_SENDERS
-        })
-        .await;
         let invite = async |from: u64, name: &str| {
             let change = ClusterChange::Invite(name.into());
             let request = change.to_message(node.spec().unwrap().cluster(), from);

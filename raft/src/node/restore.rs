@@ -14,6 +14,7 @@ use super::division::Division;
 use super::fencing::UNKNOWN_ORIGIN;
 use super::groups::{RunningGroups, StoredGroups};
 use super::inner::NodeInner;
+use super::levels::refuse_outdated_peers;
 use super::stranded::needs_disk;
 use crate::backup::{self, Backup, DirReader, ReadNodeCounters, Replacement};
 use crate::bootstrap;
@@ -101,6 +102,7 @@ impl NodeInner {
         // A call without data would lift the fence that this node's data has raised.
         local.stored_origin = Some(UNKNOWN_ORIGIN);
         let responses = bootstrap::hello_all(&self.peers, &local).await;
+        refuse_outdated_peers(self)?;
         if let Some(other) = responses.values().find(|peer| peer.cluster.is_some()) {
             return Err(format!(
                 "cannot use `--recover-from` while node `{}` is still running in a cluster; omit \

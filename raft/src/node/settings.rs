@@ -7,7 +7,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_proto::peer as message;
 
 use super::inner::NodeInner;
-use crate::meta::{ClusterSpec, LEVEL_OF_REPLICAS, MEMBERS_MAX, is_valid_name};
+use crate::meta::{ClusterSpec, MEMBERS_MAX, is_valid_name};
 
 /// The settings of a node that may change while it runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,11 +91,6 @@ impl Poll {
         let warning = |(key, is_in_effect, dissenter): (&str, bool, Option<&String>)| {
             match dissenter {
                 _ if is_in_effect => None,
-                _ if spec.level() < LEVEL_OF_REPLICAS => Some(format!(
-                    "this node's {key} takes effect at feature level {LEVEL_OF_REPLICAS}, but the \
-                 cluster is at level {}; upgrade all members, or raise `cluster.max_feature_level`",
-                    spec.level()
-                )),
                 Some(name) => Some(format!(
                     "this node's {key} is not in effect, because member `{name}` has another; set the \
                  same on all members"

@@ -11,12 +11,9 @@ use crate::machine::StateView;
 
 impl Cluster {
     /// Reads the store's capacity, once there is a cluster.
-    pub(crate) fn capacity(&self) -> Option<Arc<dyn Fn() -> (GroupBounds, u32) + Send + Sync>> {
+    pub(crate) fn capacity(&self) -> Option<Arc<dyn Fn() -> GroupBounds + Send + Sync>> {
         let membership = self.inner.running()?.membership.clone();
-        Some(Arc::new(move || {
-            let spec = membership.spec();
-            (spec.bounds(), spec.level())
-        }))
+        Some(Arc::new(move || membership.spec().bounds()))
     }
 
     /// The most counters and bytes that the whole store has room for.

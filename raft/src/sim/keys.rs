@@ -124,8 +124,8 @@ pub(super) fn limits(rng: &mut SimRng, groups: u16) -> Vec<SimLimit> {
         add(slot, bucket, Usage::Admissions, 5);
         for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
             let budget = quota(rng.between(15, 100) * scale, YEAR_MILLIS, algorithm);
-            // The token bucket keeps the rules of earlier feature levels.
-            add(slot, Quota { keeps_books: true, ..budget }, Usage::Admissions, 5 * scale);
+            // The token bucket takes no late cost, like a shadow limit.
+            add(slot, Quota { accepts_late_costs: true, ..budget }, Usage::Admissions, 5 * scale);
         }
         let plain = quota(1_000, YEAR_MILLIS, Algorithm::SlidingWindow);
         add(slot, plain, Usage::Decisions, 1);

@@ -114,7 +114,7 @@ impl From<WriteError> for ApiError {
         let message = error.to_string();
         match error {
             WriteError::TooLong => Self::bad_request(message),
-            WriteError::Conflict { .. } | WriteError::LevelTooLow => Self::conflict(message),
+            WriteError::Conflict { .. } => Self::conflict(message),
             WriteError::Full => Self::new(codes::RECORDS_FULL, message),
             WriteError::DiskFault => Self::new(codes::DISK_FAULT, message),
             WriteError::Removed => Self::new(codes::REMOVED, message),

@@ -63,7 +63,7 @@ Examples:
 const REVOKE_HELP: &str = "\
 Cluster members normally reject the token within milliseconds. Processes that
 share only a `tokens_file` reject it after about a second. Deleting a token from
-that file does not revoke it, except up to feature level 3.
+that file does not revoke it.
 
 The command fails with `not_shared` if no leader accepted the revocation. This
 node already rejects the token then, and sends the revocation to the other

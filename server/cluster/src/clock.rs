@@ -9,7 +9,6 @@ use tollgate_core::time::{Clock, LogTime, MajorityTime, Now, Wall};
 use tollgate_core::time_range::TimeRange;
 use tollgate_raft::gateway::Gateway;
 use tollgate_raft::group::GroupSlot;
-use tollgate_raft::meta::LEVEL_OF_CLOCK_REPAIRS;
 use tollgate_raft::node::Cluster;
 use tollgate_service::ledger::{ClockError, DecideError, ReplicatedClock};
 
@@ -83,7 +82,7 @@ impl ClusterClock {
         let group = self.groups.get(group)?;
         let is_unheard = || group.voter().is_none() && self.cluster.is_time_guessed() == Some(true);
         let time = self.time_range();
-        let of_group = match running_time(group, self.has_level()) {
+        let of_group = match running_time(group) {
             Some(now) => now.epoch,
             // The hit would wait for a leader, whose time may be any.
             None if is_unheard() => Wall::default(),
@@ -95,21 +94,13 @@ impl ClusterClock {
     }
 
     fn running_times(&self) -> impl Iterator<Item = Now> {
-        let has_level = self.has_level();
-        self.groups.iter().filter_map(move |group| running_time(group, has_level))
-    }
-
-    fn has_level(&self) -> bool {
-        self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_CLOCK_REPAIRS)
+        self.groups.iter().filter_map(|group| running_time(group))
     }
 }
 
-/// A group's time, unless it may stand still: in a report without a leader, or in an empty group
-/// under a leader of an earlier version, which writes no time.
-fn running_time(group: &GroupSlot, has_level: bool) -> Option<Now> {
-    let is_running = (group.has_leader() || group.voter().is_some())
-        && (has_level || group.totals().durable > 0);
-    group.now().filter(|_| is_running)
+/// A group's time, unless it may stand still, as in a report without a leader.
+fn running_time(group: &GroupSlot) -> Option<Now> {
+    if group.has_leader() || group.voter().is_some() { group.now() } else { None }
 }
 
 impl ReplicatedClock for ClusterClock {
@@ -123,10 +114,6 @@ impl ReplicatedClock for ClusterClock {
 
     fn farthest_from(&self, wall: Wall) -> Option<Wall> {
         self.running_times().map(|now| now.epoch).max_by_key(|epoch| epoch.abs_diff(wall))
-    }
-
-    fn can_set(&self) -> bool {
-        self.has_level()
     }
 
     fn set(&self) -> BoxFuture<'_, Result<(), ClockError>> {

@@ -7,17 +7,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use futures_util::future::{BoxFuture, try_join_all};
 use tollgate_admin::{ClusterAdmin, InspectFn};
 use tollgate_admin_api::view::ClusterView;
-use tollgate_core::command::{Call, Command, HashSlot, Reply};
+use tollgate_core::command::{Call, HashSlot};
 use tollgate_core::key::{KeySecret, ReservationId};
-use tollgate_core::lease::Grant;
 use tollgate_core::replica::{self, Replica, Selection};
 use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupSlot};
 use tollgate_raft::machine::StateView;
-use tollgate_raft::meta::{
-    LEVEL_MAX, LEVEL_OF_BILLS, LEVEL_OF_DECISIONS, LEVEL_OF_LEASES, LEVEL_OF_ONE_REFUND, META_GROUP,
-};
+use tollgate_raft::meta::{LEVEL_FLOOR, LEVEL_MAX, META_GROUP};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection, Settings};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::ledger::{
@@ -142,11 +139,6 @@ impl ReplicatedLedger {
         let (applied, view) = self.cluster.group(id)?.machine().view_at();
         Some((applied?.index, view.digest()))
     }
-
-    fn has_level(&self, level: u32) -> bool {
-        self.level.load(Ordering::Relaxed) >= level
-            || self.cluster.spec().is_some_and(|spec| spec.level() >= level)
-    }
 }
 
 fn with_replica<T>(group: &Group, with_replica: impl FnOnce(&Replica) -> T) -> Option<T> {
@@ -211,24 +203,10 @@ impl ReplicatedStore for ReplicatedLedger {
         if self.is_fenced() {
             return Box::pin(std::future::ready(Err(LedgerError::Removed)));
         }
-        let mut level = self.level.load(Ordering::Relaxed);
-        if level < LEVEL_MAX {
+        if self.level.load(Ordering::Relaxed) < LEVEL_MAX {
             // The level may have risen within the last second.
-            level = self.cluster.spec().map_or(level, |spec| spec.level());
-        }
-        if let Command::Renew { leases } = &call.command
-            && level < LEVEL_OF_LEASES
-        {
-            // An older member could not read the entry, so all hits stay exact.
-            let reply = Reply::Granted(vec![Some(Grant::NONE); leases.len()]);
-            let reply = LedgerReply { reply, at: self.now(), is_replay: false };
-            return Box::pin(std::future::ready(Ok(reply)));
-        }
-        if level < LEVEL_MAX && !levels::adapt(level, &self.secret, &mut call) {
-            return Box::pin(std::future::ready(Err(LedgerError::Unsupported)));
-        }
-        if call.idempotency.is_some() {
-            self.gateway.set_feature_level(level);
+            let level = self.cluster.spec().map_or(LEVEL_FLOOR, |spec| spec.level());
+            levels::downgrade(level, &mut call.command);
         }
         let time_of = |slot| self.clock.guessed_range(self.group_of(slot));
         if self.clock.may_be_guessed()
@@ -250,18 +228,6 @@ impl ReplicatedStore for ReplicatedLedger {
 
     fn invites_calls(&self) -> bool {
         self.load.has_room_for_calls() && self.cluster.leads_all_groups()
-    }
-
-    fn deduplicates(&self) -> bool {
-        self.cluster.spec().is_some_and(|spec| spec.level() >= LEVEL_OF_DECISIONS)
-    }
-
-    fn refunds_once(&self) -> bool {
-        self.has_level(LEVEL_OF_ONE_REFUND)
-    }
-
-    fn keeps_bills(&self) -> bool {
-        self.has_level(LEVEL_OF_BILLS)
     }
 
     fn voters(&self) -> u32 {

@@ -1,4 +1,4 @@
-//! A standalone edge's ext_authz call: its message, its ID, and the holds of its attempts.
+//! A standalone edge's ext_authz call: its message, its ID, and its hold.
 
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -44,8 +44,8 @@ pub(super) struct RemoteCheck {
 /// The end of a [`RemoteCheck`].
 pub(super) struct Checked {
     pub(super) reply: Result<Reply<CheckResponse>, NodeError>,
-    /// The holds that nodes were asked for. Dropping one cancels it.
-    pub(super) asked: Vec<Hold>,
+    /// The hold that nodes were asked for. Dropping it cancels it.
+    pub(super) hold: Option<Hold>,
     pub(super) receipt: ReceiptGuard,
 }
 
@@ -69,45 +69,25 @@ impl Drop for ReceiptGuard {
 impl RemoteCheck {
     pub(super) async fn run(self) -> Checked {
         let Self { access, decision, message, traced, holder, refunds, client, wait } = self;
-        let mut asked = Vec::new();
-        let mut tagged_hold = None;
+        let hold = holder.map(|holder| holder.expect(client));
+        let hold_text = hold.as_ref().map(|hold| hold.id().to_string());
         let bill = refunds.as_ref().map(|decider| decider.backlog().open_bill(None));
         let bill_text = bill.as_ref().map(|bill| tag_codec::bill_to_text(bill.tag()));
         let send = |attempt: Attempt| {
             let tag = DecisionTag { is_retry: attempt.is_retry, ..decision.tag() };
-            let (mut tag, mut hold) = (Some(tag_codec::to_text(tag)), None);
-            if let Some(holder) = &holder {
-                let mut new_hold = || {
-                    let hold = holder.expect(client);
-                    let id = hold.id();
-                    asked.push(hold);
-                    id
-                };
-                let id = if attempt.node.ignores_tags() {
-                    // Such a node rejects a reused ID, and one tag must not name two.
-                    tag = None;
-                    new_hold()
-                } else {
-                    *tagged_hold.get_or_insert_with(new_hold)
-                };
-                hold = Some(id.to_string());
-            }
+            let tag = tag_codec::to_text(tag);
             let wait = (!attempt.wait.is_zero()).then(|| attempt.wait.as_millis().to_string());
             let context = [
                 (SLOT_WAIT_KEY, wait.as_deref()),
-                (DECISION_KEY, tag.as_deref()),
-                (REPORTS_END_KEY, hold.as_deref()),
+                (DECISION_KEY, Some(&*tag)),
+                (REPORTS_END_KEY, hold_text.as_deref()),
                 (BILL_KEY, bill_text.as_deref()),
             ];
             let context = context.into_iter().filter_map(|(key, value)| Some((key, value?)));
             attempt.node.check(&access.credentials, traced.as_ref(), message.to_message(context))
         };
-        let rules = CallRules {
-            repeat: Repeat::TaggedOrLost,
-            is_decision: true,
-            wait,
-            ..CallRules::default()
-        };
+        let rules =
+            CallRules { repeat: Repeat::Always, is_decision: true, wait, ..CallRules::default() };
         let reply = access.nodes.call(rules, send, judge).await;
         let receipt = refunds.and_then(|refunds| {
             let text = metadata_text(&reply.as_ref().ok()?.response, RECEIPT_METADATA)?;
@@ -118,7 +98,7 @@ impl RemoteCheck {
         {
             bill.close();
         }
-        Checked { reply, asked, receipt: ReceiptGuard(receipt) }
+        Checked { reply, hold, receipt: ReceiptGuard(receipt) }
     }
 }
 
@@ -177,7 +157,7 @@ pub(super) fn check_request(
     let identity = identity_context(&route.identity);
     context.extend(identity.iter().map(|(key, value)| (&**key, &**value)));
     let admission = admission_context(request.admission);
-    // Each attempt names its hold.
+    // `RemoteCheck::run` names the hold.
     let admission = admission.iter().filter(|(key, _)| *key != REPORTS_END_KEY);
     context.extend(admission.map(|(key, value)| (*key, &**value)));
     EncodedCheck::new(&CheckRequestView {

@@ -36,7 +36,6 @@ use super::remote_check::{
     Checked, ReceiptGuard, RemoteCheck, check_request, judge, metadata_text,
 };
 use super::remote_recheck;
-use super::remote_recheck::Unproven;
 use crate::events::{self, log};
 
 /// No limit has a longer `wait`.
@@ -84,17 +83,11 @@ impl Decide for RemoteDecider {
         if snapshot.decided_by.is_none() {
             return build(unavailable(request, reasons::NOT_CONFIGURED).into());
         }
-        let Some(Checked { reply, asked, receipt }) = self.check(snapshot, request).await else {
+        let Some(Checked { reply, hold, receipt }) = self.check(snapshot, request).await else {
             return build(unavailable(request, codes::OVERLOADED).into());
         };
         let error = match reply {
-            Ok(reply) if self.skips_own_guard(snapshot, request, &reply.response).await => {
-                let error = "the node's version of the route is not protected; update its file";
-                log!(events::UNDECIDED, %error, "cannot use the decision of an older node");
-                // Not `route_mismatch`, which promises that nothing was spent.
-                return build(unavailable(request, codes::TIMED_OUT).into());
-            }
-            Ok(mut reply) => return build(self.read_reply(request, &mut reply, asked, receipt)),
+            Ok(mut reply) => return build(self.read_reply(request, &mut reply, hold, receipt)),
             Err(error) => error,
         };
         metrics::count_undecided();
@@ -121,26 +114,6 @@ impl Decide for RemoteDecider {
 }
 
 impl RemoteDecider {
-    /// Whether a node has allowed an anonymous request that this edge's version of the route denies.
-    /// Nodes of earlier releases judge by their own version, and cannot say which that is.
-    async fn skips_own_guard(
-        &self,
-        snapshot: &Snapshot,
-        request: &DecisionRequest<'_>,
-        response: &CheckResponse,
-    ) -> bool {
-        let own = &snapshot.0.authorization;
-        if self.access.nodes.deduplicate()
-            || own.uses_latest()
-            || response.status.as_ref().is_none_or(|status| status.code != 0)
-            || read_caller(response).is_authenticated
-        {
-            return false;
-        }
-        let auth = auth_request(request, &[]);
-        Box::pin(own.authorizer.authorize(&auth, self.clock.wall())).await.outcome.is_err()
-    }
-
     /// `None` if this core has too many open decisions.
     async fn check(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> Option<Checked> {
         let holder = request.holds().then(|| Arc::clone(&self.verdicts.holder));
@@ -181,11 +154,11 @@ impl RemoteDecider {
         &self,
         request: &DecisionRequest<'_>,
         reply: &'a mut Reply<CheckResponse>,
-        asked: Vec<Hold>,
+        hold: Option<Hold>,
         receipt: ReceiptGuard,
     ) -> DecisionResult<'a> {
         let meaning = judge(&reply.response);
-        let mut outcome = match meaning {
+        let outcome = match meaning {
             Outcome::Tentative | Outcome::Declined | Outcome::Failed if reply.is_in_doubt => {
                 Err(unavailable(request, codes::TIMED_OUT))
             }
@@ -194,11 +167,6 @@ impl RemoteDecider {
         let reply = &*reply;
         let metadata = |name| metadata_text(&reply.response, name);
         let caller = read_caller(&reply.response);
-        if let Ok(Allowed { proof: proof @ None, .. }) = &mut outcome
-            && caller.is_authenticated
-        {
-            *proof = Some(Arc::new(Unproven(self.clock.monotonic())));
-        }
         let admission = request.admission.map(|_| {
             let ticket = metadata(HOLD_METADATA).and_then(Ticket::parse);
             let is_degraded =
@@ -208,10 +176,10 @@ impl RemoteDecider {
                 || matches!(meaning, Outcome::Failed | Outcome::Unknown)
                 || outcome.as_ref().is_ok_and(is_degraded);
             let ticket = ticket.filter(|_| outcome.is_ok()).map(|(ticket, _)| Box::new(ticket));
-            for hold in asked {
-                if !may_hold || ticket.as_ref().is_some_and(|it| it.id.in_groups(0) == hold.id()) {
-                    hold.answered();
-                }
+            if let Some(hold) = hold
+                && (!may_hold || ticket.as_ref().is_some_and(|it| it.id.in_groups(0) == hold.id()))
+            {
+                hold.answered();
             }
             let micros = metadata(DELAY_METADATA).and_then(|micros| micros.parse().ok());
             AdmissionResult {

@@ -1,14 +1,10 @@
 //! Asks a standalone edge's nodes whether the access of open requests was withdrawn.
-//!
-//! This is no ext_authz call, because an older node would charge for that. It rejects this one.
-
-use std::time::Duration;
 
 use prost::Message as _;
 use tollgate_auth::jwt::JwtError;
 use tollgate_auth::{Identity, reasons};
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::time::{Clock, Monotonic, Wall, saturating_nanos};
+use tollgate_core::time::{Clock, Wall, saturating_nanos};
 use tollgate_edge::OpenRequest;
 use tollgate_nodes::{Attempt, CallRules, Outcome};
 use tollgate_proto::edge::{self as wire, RecheckRequest, RecheckResponse};
@@ -24,12 +20,6 @@ const PATH: &str = "/tollgate.edge.v1.Checks/Recheck";
 /// it cannot keep others from being checked.
 const PROOF_BYTES_MAX: usize = 64 << 10;
 
-/// The time for which a request without a proof may run. One more recheck fits into 30 s.
-const UNPROVEN_AGE_MAX: Duration = Duration::from_secs(20);
-
-/// Takes the place of the proof of a credential that an older node has accepted at this time.
-pub(super) struct Unproven(pub(super) Monotonic);
-
 /// For each request in order, the reason to end it.
 pub(super) async fn recheck(
     access: &NodeAccess,
@@ -40,11 +30,7 @@ pub(super) async fn recheck(
     while all.len() < requests.len() {
         let batch = first_batch(&requests[all.len()..]);
         match call(access, batch).await {
-            Some(response) => {
-                for (request, name) in batch.iter().zip(&response.reasons) {
-                    all.push(parse_reason(name).or_else(|| unproven(request, clock.monotonic())));
-                }
-            }
+            Some(response) => all.extend(response.reasons.iter().map(|name| parse_reason(name))),
             None => all.extend(batch.iter().map(|request| expiry(request, clock.wall()))),
         }
     }
@@ -100,12 +86,6 @@ fn proof(request: &OpenRequest) -> &str {
 fn parse_reason(name: &str) -> Option<ErrorCode> {
     let known = WITHDRAWALS.into_iter().find(|reason| reason.name() == name);
     (!name.is_empty()).then(|| known.unwrap_or(reasons::BLOCKED))
-}
-
-/// Ends a request that no revocation could end, now that some node can give its successor a proof.
-fn unproven(request: &OpenRequest, now: Monotonic) -> Option<ErrorCode> {
-    let Unproven(since) = request.proof.as_deref()?.downcast_ref()?;
-    (now.since(*since) >= UNPROVEN_AGE_MAX).then_some(reasons::NOT_RECHECKABLE)
 }
 
 /// The one reason that needs no node.

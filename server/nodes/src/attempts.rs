@@ -46,11 +46,7 @@ pub enum Repeat {
     /// The call is never repeated.
     #[default]
     Never,
-    /// The call has a decision's tag, so it may be repeated among nodes that deduplicate.
-    Tagged,
-    /// As [`Self::Tagged`], and once at any node if it got no response. It can then count twice.
-    TaggedOrLost,
-    /// The call may be repeated, because a second execution changes nothing.
+    /// The call may be repeated, because it has a decision's tag or a second execution changes nothing.
     Always,
 }
 
@@ -101,7 +97,6 @@ pub(crate) struct Attempts<'a> {
 struct Sent {
     node: Node,
     at: Monotonic,
-    deduplicates: bool,
     stage: Stage,
 }
 
@@ -150,8 +145,7 @@ impl<'a> Attempts<'a> {
         let is_retry = self.count(|stage| stage != Stage::Unprocessed) > 0;
         let wait = self.waits_until.map_or(Duration::ZERO, |until| until.since(now));
         let timeout = (node.attempt_timeout() + wait).min(self.deadline.since(now));
-        let deduplicates = node.deduplicates();
-        self.all.push(Sent { node: node.clone(), at: now, deduplicates, stage: Stage::InFlight });
+        self.all.push(Sent { node: node.clone(), at: now, stage: Stage::InFlight });
         (self.all.len() - 1, Attempt { node, is_retry, timeout, wait })
     }
 
@@ -221,7 +215,7 @@ impl<'a> Attempts<'a> {
                     node.mark_silent();
                 }
                 let is_first = self.count(Stage::is_attempt) == 1;
-                let same = Some(node).filter(|node| is_first && self.may_send_to(node));
+                let same = (is_first && self.may_send_again()).then_some(node);
                 let other = self.untried(now).filter(|other| {
                     same.is_none() || other.health().state() != NodeState::Unreachable
                 });
@@ -288,22 +282,12 @@ impl<'a> Attempts<'a> {
         self.nodes.choose(&self.nodes.current(), now, |node| {
             now < self.deadline
                 && self.all.iter().all(|sent| sent.node != *node)
-                && self.may_send_to(node)
+                && self.may_send_again()
         })
     }
 
-    fn may_send_to(&self, node: &Node) -> bool {
-        self.all.iter().filter(|sent| sent.stage.is_unknown()).all(|sent| {
-            let counts_once = sent.deduplicates && node.deduplicates();
-            match self.repeat {
-                Repeat::Never => false,
-                Repeat::Tagged => counts_once,
-                Repeat::TaggedOrLost => {
-                    counts_once || sent.stage == Stage::Lost && self.count(Stage::is_unknown) == 1
-                }
-                Repeat::Always => true,
-            }
-        })
+    fn may_send_again(&self) -> bool {
+        self.repeat == Repeat::Always || !self.is_in_doubt()
     }
 }
 

@@ -11,7 +11,7 @@ use tonic::Status;
 
 use crate::attempts::{Attempt, Attempts, CallRules, Outcome};
 use crate::error::NodeError;
-use crate::node::decode;
+use crate::node::{Node, decode};
 use crate::nodes::Nodes;
 
 /// The final response to a call, or else the last one.
@@ -40,8 +40,10 @@ impl Nodes {
             rules.first = self.for_waiting();
         }
         let Some(first) = self.first(rules.first.take(), now) else {
-            let status = Status::unavailable("cannot resolve the address of any node");
-            return Err(NodeError::Unprocessed(status));
+            let has_nodes = !self.all().is_empty();
+            let reason =
+                if has_nodes { Node::TOO_OLD } else { "cannot resolve the address of any node" };
+            return Err(NodeError::Unprocessed(Status::unavailable(reason)));
         };
         let mut attempts = Attempts::new(self, &rules, &first, now);
         let mut in_flight = FuturesUnordered::new();

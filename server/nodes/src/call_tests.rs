@@ -62,12 +62,8 @@ fn measured(round_trips: &[u64], edit: impl Fn(&mut Service, &mut ExplicitTimeou
     nodes
 }
 
-fn five(deduplicates: bool) -> Nodes {
-    let nodes = measured(&[1; 5], |_, _| ());
-    for node in nodes.all() {
-        node.set_deduplicates(Some(deduplicates));
-    }
-    nodes
+fn five() -> Nodes {
+    measured(&[1; 5], |_, _| ())
 }
 
 /// The result, with `?` if it is in doubt, and `is_retry` of each attempt.
@@ -98,41 +94,38 @@ async fn run(nodes: &Nodes, repeat: Repeat, script: &[Script]) -> (String, Vec<b
 
 #[tokio::test(start_paused = true)]
 async fn calls_repeat_only_where_allowed() {
-    use Repeat::{Never, Tagged, TaggedOrLost};
-    let cases: [(_, _, &[_], _); 12] = [
-        (true, Tagged, &[Breaks, Says(Final)], "Final?"),
-        (true, Tagged, &[Says(Unknown), Says(Failed), Says(Failed)], "Failed?"),
-        (true, Tagged, &[Breaks, Refuses, Refuses, Refuses, Refuses], "lost"),
-        (true, Tagged, &[Slow, Says(Tentative)], "Final"),
-        (true, Tagged, &[Hangs, Says(Tentative)], "Tentative?"),
-        (true, Never, &[Hangs], "lost"),
-        (true, Never, &[Refuses; 5], "unprocessed"),
-        (false, Tagged, &[Hangs], "lost"),
-        (false, Tagged, &[Says(Failed), Says(Final)], "Final"),
-        (false, TaggedOrLost, &[Slow], "Final"),
-        (false, TaggedOrLost, &[Says(Unknown)], "Unknown?"),
-        (false, TaggedOrLost, &[Breaks, Breaks], "lost"),
+    use Repeat::{Always, Never};
+    let cases: [(_, &[_], _); 9] = [
+        (Always, &[Breaks, Says(Final)], "Final?"),
+        (Always, &[Says(Unknown), Says(Failed), Says(Failed)], "Failed?"),
+        (Always, &[Breaks, Refuses, Refuses, Refuses, Refuses], "lost"),
+        (Always, &[Slow, Says(Tentative)], "Final"),
+        (Always, &[Hangs, Says(Tentative)], "Tentative?"),
+        (Never, &[Hangs], "lost"),
+        (Never, &[Refuses; 5], "unprocessed"),
+        (Never, &[Says(Failed), Says(Final)], "Final"),
+        (Never, &[Says(Unknown)], "Unknown?"),
     ];
-    for (deduplicates, repeat, script, expected) in cases {
-        let (result, sent) = run(&five(deduplicates), repeat, script).await;
+    for (repeat, script, expected) in cases {
+        let (result, sent) = run(&five(), repeat, script).await;
         assert_eq!((&*result, sent.len()), (expected, script.len()), "{repeat:?} {script:?}");
     }
-    let (_, sent) = run(&five(true), Tagged, &[Refuses, Breaks, Says(Final)]).await;
+    let (_, sent) = run(&five(), Always, &[Refuses, Breaks, Says(Final)]).await;
     assert_eq!(sent, [false, false, true]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn declined_call_visits_each_reachable_node() {
-    let nodes = five(false);
+    let nodes = five();
     respond(&nodes.all()[0], false, 1);
-    let (result, sent) = run(&nodes, Repeat::TaggedOrLost, &[Says(Declined); 5]).await;
+    let (result, sent) = run(&nodes, Repeat::Always, &[Says(Declined); 5]).await;
     assert_eq!((&*result, sent.len(), nodes.preferred().len()), ("Declined", 5, 4));
 }
 
 #[tokio::test(start_paused = true)]
 async fn all_calls_leave_a_frozen_node() {
-    let nodes = five(true);
-    let calls = (0..1_000).map(|_| run(&nodes, Repeat::Tagged, &[Hangs, Says(Final)]));
+    let nodes = five();
+    let calls = (0..1_000).map(|_| run(&nodes, Repeat::Always, &[Hangs, Says(Final)]));
     let results = timeout(Duration::from_millis(250), join_all(calls)).await.unwrap();
     assert!(results.iter().all(|(result, _)| result == "Final?"));
     assert_eq!(nodes.preferred().len(), 4);
@@ -141,9 +134,9 @@ async fn all_calls_leave_a_frozen_node() {
 #[tokio::test(start_paused = true)]
 async fn overload_is_not_doubled() {
     for step in [Slow, Says(Failed)] {
-        let nodes = five(true);
+        let nodes = five();
         let script = [step; 3];
-        let results = join_all((0..1_000).map(|_| run(&nodes, Repeat::Tagged, &script))).await;
+        let results = join_all((0..1_000).map(|_| run(&nodes, Repeat::Always, &script))).await;
         let sent: usize = results.iter().map(|(_, sent)| sent.len()).sum();
         assert!(sent <= 1_210, "{step:?}: {sent}");
     }
@@ -151,8 +144,8 @@ async fn overload_is_not_doubled() {
 
 #[tokio::test(start_paused = true)]
 async fn waiting_calls_stay_at_one_node() {
-    let (nodes, wait) = (five(true), Duration::from_secs(30));
-    let rules = CallRules { repeat: Repeat::Tagged, is_decision: true, wait, ..Default::default() };
+    let (nodes, wait) = (five(), Duration::from_secs(30));
+    let rules = CallRules { repeat: Repeat::Always, is_decision: true, wait, ..Default::default() };
     let (before, mut sent) = (nodes.all()[0].attempt_timeout(), Vec::new());
     for _ in 0..5 {
         let send = |attempt: Attempt| {
@@ -223,6 +216,24 @@ async fn explicit_policy_ignores_distance() {
 #[tokio::test(start_paused = true)]
 async fn overtaken_denial_waits_for_the_retry() {
     let script = [SlowDenial, Slow, Hangs, Hangs];
-    assert_eq!(run(&five(true), Repeat::Tagged, &script).await.0, "Final?");
-    assert_eq!(run(&five(false), Repeat::Tagged, &script).await.0, "Denied");
+    assert_eq!(run(&five(), Repeat::Always, &script).await.0, "Final?");
+    assert_eq!(run(&five(), Repeat::Never, &script).await.0, "Denied");
+}
+
+#[tokio::test(start_paused = true)]
+async fn too_old_nodes_get_no_calls() {
+    for balance in [Balance::Fastest, Balance::RoundRobin] {
+        let nodes = measured(&[1, 80], |service, _| service.balance = balance.clone());
+        let [old, new] = &nodes.all()[..] else { panic!() };
+        old.set_too_old(true);
+        for first in [None, None, Some(old.clone())] {
+            let rules = CallRules { first, ..CallRules::default() };
+            let reply = nodes.call(rules, |it| async { Ok(it.node) }, |_| Declined).await;
+            assert!(reply.unwrap().response == *new);
+        }
+        new.set_too_old(true);
+        assert_eq!(run(&nodes, Repeat::Always, &[]).await.0, "unprocessed");
+        old.set_too_old(false);
+        assert_eq!(run(&nodes, Repeat::Always, &[Says(Final)]).await.0, "Final");
+    }
 }

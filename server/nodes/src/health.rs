@@ -22,7 +22,8 @@ use crate::node::Node;
 use crate::nodes::Nodes;
 use crate::transport;
 
-/// A header in the health response of a node at which a repeated decision counts once.
+/// A header in a node's health response. Without it, the edges and agents of 0.1.4 would take a
+/// repeated decision to count twice.
 pub const DEDUPLICATES_HEADER: &str = "tollgate-deduplicates";
 
 /// How often nodes are looked for that DNS or a reload has added.
@@ -66,11 +67,7 @@ async fn watch(node: Node) {
         };
         let (result, error) = match timeout(node.health().check_timeout(), checks).await {
             Ok(Ok(result)) => (result, None),
-            Ok(Err(status)) => {
-                // It may return as another version.
-                node.set_deduplicates(None);
-                (NodeCheck::Failed, Some(status.message().to_owned()))
-            }
+            Ok(Err(status)) => (NodeCheck::Failed, Some(status.message().to_owned())),
             Err(_) => (NodeCheck::TimedOut, Some("the health check timed out".to_owned())),
         };
         if error.is_some() {
@@ -106,7 +103,6 @@ async fn check(node: &Node, channel: &Channel) -> Result<NodeCheck, Status> {
             (!matches!(status.code(), Code::Unavailable | Code::Unknown), status.metadata())
         }
     };
-    node.set_deduplicates(Some(metadata.contains_key(DEDUPLICATES_HEADER)));
     node.health().set_leader(metadata.contains_key(NodeCheck::LEADER_HEADER));
     let is_cut_off = metadata.contains_key(NodeCheck::CUT_OFF_HEADER);
     Ok(NodeCheck::Responded { state: NodeState::reported(is_serving, is_cut_off), elapsed })

@@ -4,10 +4,8 @@ use http::HeaderMap;
 use prost::Message as _;
 use tollgate_core::command::{HoldUpdate, UpdateResult};
 use tollgate_proto::edge::{HoldUpdates, RedeemRequest, RedeemResponse, UpdateResults};
-use tonic::Code;
 
 use crate::attempts::{Attempt, CallRules, Outcome, Repeat};
-use crate::error::NodeError;
 use crate::nodes::Nodes;
 
 const UPDATE: &str = "/tollgate.edge.v1.Holds/Update";
@@ -51,10 +49,20 @@ impl Nodes {
         request: &RedeemRequest,
     ) -> RedeemResponse {
         let rules = CallRules { repeat: Repeat::Always, ..rules };
-        self.unary(rules, REDEEM, credentials, request).await.unwrap_or_else(|error| {
-            let is_old =
-                matches!(error, NodeError::Rejected(it) if it.code() == Code::Unimplemented);
-            RedeemResponse { refunded: false, is_pending: !is_old }
-        })
+        let send = |attempt: Attempt| async move {
+            attempt.node.send(REDEEM, credentials, request.encode_to_vec()).await
+        };
+        // Nodes that are no cluster each have their own secret, so only one can read the receipt.
+        let judge = |response: &RedeemResponse| {
+            if response.refunded || response.is_pending {
+                Outcome::Final
+            } else {
+                Outcome::Declined
+            }
+        };
+        match self.call(rules, send, judge).await {
+            Ok(reply) if reply.response.refunded || !reply.is_in_doubt => reply.response,
+            Ok(_) | Err(_) => RedeemResponse { refunded: false, is_pending: true },
+        }
     }
 }

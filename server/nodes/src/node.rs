@@ -20,6 +20,7 @@ use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::error::NodeError;
+use crate::events::{self, log};
 use crate::stream::{self, CallStreams};
 use crate::transport::{self, Connector};
 
@@ -48,9 +49,7 @@ pub struct Node(Arc<Shared>);
 struct Shared {
     connector: Arc<Connector>,
     links: ThreadLocal<Mutex<Option<Arc<Link>>>>,
-    /// Neither of these two is set while the node's version is unknown.
-    deduplicates: AtomicBool,
-    ignores_tags: AtomicBool,
+    is_too_old: AtomicBool,
     responded_at: AtomicU64,
     /// Connections from before this time may be dead.
     suspected_at: AtomicU64,
@@ -70,12 +69,15 @@ struct Link {
 }
 
 impl Node {
+    /// Why a node that is too old is refused, and what to do.
+    pub const TOO_OLD: &str = "the node is too old; upgrade all nodes to Tollgate 0.1.4 or later, and \
+                               remove any `cluster.max_feature_level` below 21";
+
     pub(crate) fn new(connector: Connector) -> Self {
         Self(Arc::new(Shared {
             connector: Arc::new(connector),
             links: ThreadLocal::new(),
-            deduplicates: AtomicBool::new(false),
-            ignores_tags: AtomicBool::new(false),
+            is_too_old: AtomicBool::new(false),
             responded_at: AtomicU64::new(0),
             suspected_at: AtomicU64::new(0),
         }))
@@ -91,14 +93,16 @@ impl Node {
         &self.connector().health
     }
 
-    /// Whether the node has reported that a repeated decision counts once.
-    pub fn deduplicates(&self) -> bool {
-        self.0.deduplicates.load(Relaxed)
+    /// Notes whether the node's version is too old to decide for this process. It then gets only polls.
+    pub fn set_too_old(&self, is_too_old: bool) {
+        if self.0.is_too_old.swap(is_too_old, Relaxed) != is_too_old && is_too_old {
+            let node = self.address();
+            log!(events::NODE_TOO_OLD, node, "a node gets no requests: {}", Self::TOO_OLD);
+        }
     }
 
-    /// Whether the node has answered a health check without reporting that.
-    pub fn ignores_tags(&self) -> bool {
-        self.0.ignores_tags.load(Relaxed)
+    pub(crate) fn is_too_old(&self) -> bool {
+        self.0.is_too_old.load(Relaxed)
     }
 
     /// The timeout of one attempt at this node.
@@ -213,11 +217,6 @@ impl Node {
 
     pub(crate) fn suspect_connections(&self) {
         self.0.suspected_at.store(self.connector().clock.monotonic().as_nanos(), Relaxed);
-    }
-
-    pub(crate) fn set_deduplicates(&self, reported: Option<bool>) {
-        self.0.deduplicates.store(reported == Some(true), Relaxed);
-        self.0.ignores_tags.store(reported == Some(false), Relaxed);
     }
 
     /// The time since the node last responded to any call.

@@ -81,12 +81,6 @@ impl Nodes {
         nodes
     }
 
-    /// Whether a repeated decision counts once at each node that responds.
-    pub fn deduplicate(&self) -> bool {
-        let set = self.current();
-        set.nodes.iter().any(Node::deduplicates) && !set.nodes.iter().any(Node::ignores_tags)
-    }
-
     /// Numbers a decision of this core; `None` if too many are open.
     pub fn open_decision(&self) -> Option<OpenDecision> {
         self.sessions.get_or_default().open()
@@ -106,7 +100,7 @@ impl Nodes {
     /// The node for a first attempt: the `wanted` one, unless it has a problem that another lacks.
     pub(crate) fn first(&self, wanted: Option<Node>, now: Monotonic) -> Option<Node> {
         let set = self.current();
-        if let Some(wanted) = wanted.filter(|it| set.nodes.contains(it)) {
+        if let Some(wanted) = wanted.filter(|it| set.nodes.contains(it) && !it.is_too_old()) {
             let is_serving = |node: &Node| node.health().state() == NodeState::Serving;
             if is_serving(&wanted) || !set.nodes.iter().any(is_serving) {
                 return Some(wanted);
@@ -116,6 +110,7 @@ impl Nodes {
             && let Some(at) =
                 self.rotation.fetch_add(1, Relaxed).checked_rem(set.preferred().count())
             && let Some(node) = set.preferred().nth(at)
+            && !node.is_too_old()
         {
             return Some(node.clone());
         }
@@ -137,7 +132,7 @@ impl Nodes {
     ) -> Option<Node> {
         let seed = self.sessions.get_or_default().id.wrapping_add(now.as_nanos()) / TURN_NANOS;
         let best = set.best();
-        let eligible = set.nodes.iter().filter(|node| is_eligible(node));
+        let eligible = set.nodes.iter().filter(|node| !node.is_too_old() && is_eligible(node));
         eligible
             .min_by_key(|it| (rank(it, best), !it.health().is_leader(), shuffle(it, seed)))
             .cloned()

@@ -1,7 +1,7 @@
 //! Sends concurrent calls to one node over a stream, so that they share frames and system calls.
 //!
 //! A stream only saves work. Whatever it does not take, or ends without having executed, is sent as
-//! a single call. So single calls alone deal with connection errors and with older nodes.
+//! a single call. So single calls alone deal with connection errors.
 
 use std::collections::HashMap;
 use std::pin::Pin;

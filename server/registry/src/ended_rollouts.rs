@@ -58,7 +58,6 @@ impl Registry {
             && next.is_finished()
             && !next.owners.is_reset
             && was_in != Some(next.state.phase)
-            && self.level() >= ENDED_ROLLOUTS.level
             && ENDED_ROLLOUTS.count(self) < ENDED_MAX;
         let id = [next.name.as_bytes(), &next.state.epoch.to_be_bytes()].join(&0);
         is_wanted.then(|| ENDED_ROLLOUTS.put(&id, &next.to_message()))

@@ -61,8 +61,8 @@ tollgate_runtime::declare_events! {
         /// The thread that stores a single node's records had panicked; logged at shutdown. Action:
         /// Report a bug with the panic message.
         pub(crate) REGISTRY_PANICKED = ERROR "registry_panicked" [],
-        /// An admin token went missing from `listeners.admin.tokens_file` at feature level 3 or
-        /// below, which revokes it. Action: If nobody meant to revoke it, create another.
+        /// An admin token was deleted from `listeners.admin.tokens_file` while the data had feature
+        /// level 3 or lower, which revoked it. Action: If nobody meant to revoke it, create another.
         pub(crate) TOKEN_DELETED_FROM_FILE = WARN "token_deleted_from_file" [id],
         /// The node failed to store the cluster's admin tokens in its file. It retries. Action:
         /// Check the free space and permissions of `listeners.admin.tokens_file`.

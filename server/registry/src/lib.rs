@@ -57,13 +57,12 @@ use tollgate_auth::{ApiKeyStore as _, CachedKey};
 use tollgate_core::time::{Clock, ManualClock, Monotonic, saturating_nanos};
 use tollgate_proto::records::AcmeState;
 use tollgate_raft::machine::ApplyWatcher;
-use tollgate_raft::meta::{LEVEL_MAX, LEVEL_OF_BLOCKS, Record, RecordWrite, Records};
+use tollgate_raft::meta::{Record, RecordWrite, Records};
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::metrics;
 
 pub(crate) use self::admin_tokens::AdminTokenWrite;
 pub use self::block_writes::{BLOCKS_MAX, BlockError};
-use self::blocks::OutdatedAgents;
 pub use self::blocks::{Block, BlockId, BlockTable, BlockTarget};
 pub use self::clients::{CLIENT_BYTES_MAX, TrailEntry};
 use self::decoded_cache::DecodedCache;
@@ -87,7 +86,7 @@ use self::steady_clock::SteadyClock;
 pub use self::store::MemoryStore;
 use self::store::RecordStore;
 pub use self::table::{Row, Table};
-use self::tables::{API_KEYS, KINDS, Kind, REVOCATIONS, Readers};
+use self::tables::{API_KEYS, REVOCATIONS};
 use crate::events::log;
 
 /// Interval between age updates.
@@ -113,7 +112,6 @@ pub struct Registry {
     key_uses: UseRecorder,
     /// Whether a webhook wants the ends of rollouts.
     reports_ended_rollouts: AtomicBool,
-    outdated_agents: OutdatedAgents,
     /// The record store, once this node is a member.
     store: OnceLock<Box<dyn RecordStore>>,
     clock: Arc<dyn Clock>,
@@ -144,7 +142,6 @@ impl Registry {
             client_cache: DecodedCache::new(|name, value| Some(codec::decode_client(name, value))),
             key_uses: UseRecorder::default(),
             reports_ended_rollouts: AtomicBool::new(false),
-            outdated_agents: OutdatedAgents::default(),
             store: OnceLock::new(),
             steady_clock: SteadyClock::new(&*clock),
             clock,
@@ -177,22 +174,6 @@ impl Registry {
     /// All blocks, in an agent too.
     pub const fn blocks(&self) -> &Arc<BlockTable> {
         &self.index.blocks
-    }
-
-    /// Notes a call from an agent of this feature level, if it cannot enforce all records.
-    pub fn note_agent(&self, level: u32, address: impl FnOnce() -> String) {
-        self.key_uses.note_agent(level);
-        let is_unenforced = |kind: &Kind| {
-            level < kind.level && kind.readers == Readers::Agents && self.may_have(kind.prefix)
-        };
-        if level < LEVEL_OF_BLOCKS || level < LEVEL_MAX && KINDS.iter().any(is_unenforced) {
-            self.outdated_agents.note(address(), self.now());
-        }
-    }
-
-    /// The addresses of this node's agents that cannot enforce all records.
-    pub fn outdated_agents(&self) -> Vec<String> {
-        self.outdated_agents.list(self.now())
     }
 
     /// The record of a key, for a request.
@@ -302,11 +283,6 @@ impl Registry {
         self.store.get().is_some()
     }
 
-    /// The feature level that all members support.
-    pub fn level(&self) -> u32 {
-        self.store.get().map_or(LEVEL_MAX, |store| store.level())
-    }
-
     /// Whether the records survive a restart.
     pub const fn is_durable(&self) -> bool {
         self.is_durable
@@ -371,10 +347,6 @@ impl Registry {
 
     async fn write(&self, writes: Vec<RecordWrite>) -> Result<u64, WriteError> {
         let store = self.store.get().ok_or(WriteError::NoResponse)?;
-        let level = store.level();
-        if writes.iter().any(|write| tables::exceeds_level(write, level)) {
-            return Err(WriteError::LevelTooLow);
-        }
         store.write(writes).await
     }
 }

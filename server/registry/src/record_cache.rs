@@ -84,8 +84,7 @@ impl RecordCache {
     pub fn store(&self, request: &ReadRecordsRequest, response: &ReadRecordsResponse) {
         self.has_imported_keys.store(response.has_imported_keys, Ordering::Relaxed);
         self.has_revocations.store(response.has_revocations, Ordering::Relaxed);
-        self.has_scoped_revocations
-            .store(response.has_scoped_revocations.unwrap_or(true), Ordering::Relaxed);
+        self.has_scoped_revocations.store(response.has_scoped_revocations(), Ordering::Relaxed);
         self.has_clients.store(response.has_clients, Ordering::Relaxed);
         for (known, found) in request.records.iter().zip(&response.records) {
             let record = match found.revision {

@@ -78,7 +78,8 @@ impl Registry {
         let entry = match (rollout, own) {
             (Some(rollout), _) => self.entry(rollout),
             (None, Some(own)) => RolloutNode { removed: true, ..own.clone() },
-            // Older versions note no nodes. No file is older than a whole run, so this one is newer.
+            // The record of an old release names no nodes. No file is older than a whole run, so
+            // this one is newer.
             (None, None) if record.owners.nodes.is_empty() && record.is_finished() => {
                 RolloutNode { name: self.node.clone(), removed: true, ..RolloutNode::default() }
             }

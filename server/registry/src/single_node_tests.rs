@@ -30,11 +30,11 @@ fn single_node_honours_feature_level_max() {
             .map(SingleNode::shutdown)
     };
     let (held, free) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    start_and_stop(held.path(), Some(3)).unwrap();
+    start_and_stop(held.path(), Some(21)).unwrap();
     start_and_stop(free.path(), None).unwrap();
-    // As a version that knows three levels.
-    start_and_stop(held.path(), Some(3)).unwrap();
-    let refused = format!("{:#}", start_and_stop(free.path(), Some(3)).unwrap_err());
+    // As a version that knows no higher level.
+    start_and_stop(held.path(), Some(21)).unwrap();
+    let refused = format!("{:#}", start_and_stop(free.path(), Some(21)).unwrap_err());
     assert!(refused.contains("feature_level"), "{refused}");
 }
 

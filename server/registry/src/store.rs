@@ -30,11 +30,6 @@ pub trait RecordStore: Send + Sync {
         self.records().is_full_with(more)
     }
 
-    /// The feature level that all members support.
-    fn level(&self) -> u32 {
-        LEVEL_MAX
-    }
-
     /// The time by the members' clocks; `None` without a cluster.
     fn time_range(&self) -> Option<TimeRange> {
         None
@@ -87,10 +82,6 @@ impl RecordStore for Cluster {
 
     fn meta(&self) -> Option<MetaState> {
         Self::meta(self)
-    }
-
-    fn level(&self) -> u32 {
-        self.spec().map_or(0, |spec| spec.level())
     }
 
     fn time_range(&self) -> Option<TimeRange> {

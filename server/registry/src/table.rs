@@ -13,8 +13,6 @@ use crate::codec::Codec;
 pub struct Table<T> {
     /// The first byte of every key.
     pub(crate) prefix: u8,
-    /// The feature level below which values are refused.
-    pub(crate) level: u32,
     pub(crate) codec: Codec<T>,
 }
 

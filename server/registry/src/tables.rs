@@ -1,11 +1,10 @@
-//! Declares every kind of record: its value, key prefix, feature level and readers.
+//! Declares every kind of record: its value, key prefix and readers.
 //!
 //! Prefixes and IDs are stored, so they never change. Snapshots and backups copy all records,
 //! whatever their kind.
 
-use tollgate_auth::{ApiKey, Client, KeyQuota, QuotaOverride};
+use tollgate_auth::{ApiKey, Client};
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{self, RecordWrite};
 
 use crate::blocks::Block;
 use crate::codec;
@@ -13,13 +12,13 @@ use crate::table::Table;
 
 macro_rules! declare_tables {
     ($($(#[$doc:meta])+ $vis:vis $name:ident: $value:ty =
-        $prefix:literal, $level:ident, $readers:ident, $codec:expr;)+) => {
+        $prefix:literal, $readers:ident, $codec:expr;)+) => {
         $($(#[$doc])+ $vis const $name: Table<$value> =
-            Table { prefix: $prefix, level: meta::$level, codec: $codec };)+
+            Table { prefix: $prefix, codec: $codec };)+
 
         /// Every table, without its type.
         pub(crate) const KINDS: &[Kind] =
-            &[$(Kind { prefix: $prefix, level: meta::$level, readers: Readers::$readers }),+];
+            &[$(Kind { prefix: $prefix, readers: Readers::$readers }),+];
 
         // A prefix that is used twice does not compile.
         #[deny(unreachable_patterns)]
@@ -29,40 +28,39 @@ macro_rules! declare_tables {
 
 declare_tables! {
     /// API keys, by their IDs.
-    pub(crate) API_KEYS: ApiKey = b'k', LEVEL_OF_RECORDS, Agents, codec::API_KEY;
+    pub(crate) API_KEYS: ApiKey = b'k', Agents, codec::API_KEY;
     /// The IDs of imported API keys, by a 4-byte pepper ID and the 32-byte digest of their text.
-    pub(crate) IMPORTED_KEYS: Vec<u8> = b'i', LEVEL_OF_RECORDS, Agents, codec::BYTES;
+    pub(crate) IMPORTED_KEYS: Vec<u8> = b'i', Agents, codec::BYTES;
     /// The last uses of API keys, by a 2-byte hash of their IDs.
-    pub(crate) KEY_USES: message::KeyUses = b'u', LEVEL_OF_PLANS, Nodes, codec::lenient();
+    pub(crate) KEY_USES: message::KeyUses = b'u', Nodes, codec::lenient();
     /// The time from which they are complete, in one record without an ID.
-    pub(crate) KEY_USES_START: message::KeyUsesStart = b'U', LEVEL_OF_PLANS, Nodes, codec::strict();
+    pub(crate) KEY_USES_START: message::KeyUsesStart = b'U', Nodes, codec::strict();
     /// Calls that issued a secret, by the SHA-256 of their idempotency key.
-    pub(crate) RECEIPTS: message::IssueReceipt = b'q', LEVEL_OF_RECORDS, Nodes, codec::lenient();
+    pub(crate) RECEIPTS: message::IssueReceipt = b'q', Nodes, codec::lenient();
     /// Revoked JWTs, by the SHA-256 of their issuer and subject.
-    pub(crate) REVOCATIONS: message::Revocation = b'r', LEVEL_OF_RECORDS, Agents, codec::lenient();
+    pub(crate) REVOCATIONS: message::Revocation = b'r', Agents, codec::lenient();
     /// Tokens of the admin API, by their IDs.
-    pub(crate) ADMIN_TOKENS: message::AdminToken = b'a', LEVEL_OF_RECORDS, Nodes, codec::strict();
+    pub(crate) ADMIN_TOKENS: message::AdminToken = b'a', Nodes, codec::strict();
     /// Rollouts, by their names.
-    pub(crate) ROLLOUTS: message::Rollout = b'v', LEVEL_OF_RECORDS, Nodes, codec::strict();
+    pub(crate) ROLLOUTS: message::Rollout = b'v', Nodes, codec::strict();
     /// The stats of rollouts, by the rollout's name, a zero byte and the edge.
-    pub(crate) REPORTS: message::RolloutReport = b's', LEVEL_OF_RECORDS, Nodes, codec::strict();
+    pub(crate) REPORTS: message::RolloutReport = b's', Nodes, codec::strict();
     /// Ended rollouts that wait for their webhooks, by name, a zero byte and an 8-byte epoch.
-    pub(crate) ENDED_ROLLOUTS: message::Rollout = b'w', LEVEL_OF_CUSTOMERS, Nodes, codec::strict();
+    pub(crate) ENDED_ROLLOUTS: message::Rollout = b'w', Nodes, codec::strict();
     /// The parts of an encoded `AcmeState`, by a 2-byte index.
-    pub(crate) ACME_PARTS: Vec<u8> = b'm', LEVEL_OF_RECORDS, Nodes, codec::BYTES;
+    pub(crate) ACME_PARTS: Vec<u8> = b'm', Nodes, codec::BYTES;
     /// Blocks, by their IDs. `BlockTable` indexes them and copies them to agents, so `get`,
     /// `lookup` and `count` find none.
-    pub(crate) BLOCKS: Block = b'b', LEVEL_OF_BLOCKS, Nodes, Block::CODEC;
+    pub(crate) BLOCKS: Block = b'b', Nodes, Block::CODEC;
     /// Clients, by their names.
-    pub(crate) CLIENTS: Client = b'c', LEVEL_OF_CUSTOMERS, Agents, codec::CLIENT;
+    pub(crate) CLIENTS: Client = b'c', Agents, codec::CLIENT;
     /// The audit trails of clients, by the clients' names.
-    pub(crate) TRAILS: message::Trail = b't', LEVEL_OF_CUSTOMERS, Nodes, codec::lenient();
+    pub(crate) TRAILS: message::Trail = b't', Nodes, codec::lenient();
 }
 
 /// The part of a table's declaration that applies to undecoded records.
 pub(crate) struct Kind {
     pub(crate) prefix: u8,
-    pub(crate) level: u32,
     pub(crate) readers: Readers,
 }
 
@@ -84,20 +82,6 @@ impl Kind {
 /// Whether a record only tells when API keys were used, which no request and no cache depends on.
 pub(crate) fn is_of_key_uses(key: &[u8]) -> bool {
     key.first().is_some_and(|prefix| [KEY_USES.prefix, KEY_USES_START.prefix].contains(prefix))
-}
-
-/// Whether a member of this level would store the written value, but not enforce all of it.
-pub(crate) fn exceeds_level(write: &RecordWrite, level: u32) -> bool {
-    let (Some(value), Some(kind)) = (&write.value, Kind::of(&write.key)) else { return false };
-    if kind.prefix == API_KEYS.prefix && level < meta::LEVEL_OF_PLANS {
-        let Some(key) = codec::decode_key("", value) else { return false };
-        let is_new = |own: &QuotaOverride| !matches!(own.quota, KeyQuota::Rate { burst: None, .. });
-        return !key.labels.is_empty()
-            || !key.allow_from.is_empty()
-            || level < meta::LEVEL_OF_BLOCKS && key.overrides.iter().any(is_new);
-    }
-    // The store refuses all writes below that level itself, and tells an unknown level apart.
-    kind.level > level.max(meta::LEVEL_OF_RECORDS)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Tests of the tables' keys, pages, swaps and feature levels.
+//! Tests of the tables' keys, pages, swaps and readers.
 
 use std::sync::Arc;
 
@@ -45,32 +45,22 @@ fn swap_requires_the_current_revision() {
 }
 
 #[test]
-fn released_kinds_keep_levels_and_readers() {
-    for (prefixes, first_level) in [("kiqravsm", 0), ("b", 9), ("ctw", 11)] {
-        for prefix in prefixes.bytes() {
-            let table = Table { prefix, ..ACME_PARTS };
-            for level in 0..=meta::LEVEL_MAX {
-                assert_eq!(exceeds_level(&table.put(b"a", &vec![]), level), level < first_level);
-                assert!(!exceeds_level(&table.delete(b"a"), level));
-            }
-            let is_shared = Kind::of(&[prefix]).unwrap().readers == Readers::Agents;
-            assert_eq!(is_shared, b"kirc".contains(&prefix));
-        }
+fn released_kinds_keep_their_readers() {
+    for prefix in "kiqravsmbctwuU".bytes() {
+        let is_shared = Kind::of(&[prefix]).unwrap().readers == Readers::Agents;
+        assert_eq!(is_shared, b"kirc".contains(&prefix));
     }
 }
 
 #[test]
-fn older_versions_never_accept_restricted_keys() {
+fn restricted_keys_have_their_own_status() {
     use prost::Message as _;
 
     let plain = ApiKey::default();
     let labelled = ApiKey { labels: [("a".into(), "b".into())].into(), ..plain.clone() };
     let restricted = ApiKey { allow_from: vec!["10.0.0.0/8".parse().unwrap()], ..plain.clone() };
-    for (key, is_new, status) in [(plain, false, 0), (labelled, true, 0), (restricted, true, 3)] {
+    for (key, status) in [(plain, 0), (labelled, 0), (restricted, 3)] {
         let write = API_KEYS.put(b"a", &key);
-        assert_eq!(exceeds_level(&write, meta::LEVEL_OF_PLANS - 1), is_new);
-        assert!(!exceeds_level(&write, meta::LEVEL_OF_PLANS));
-        // Released versions read every status above 2 as revoked.
         let value = write.value.unwrap();
         assert_eq!(message::ApiKey::decode(&*value).unwrap().status, status);
         let read = codec::decode_key("a", &value).unwrap();

@@ -1,7 +1,6 @@
 //! Counts a node's agents, which share a limit with `on_unavailable: local` during an outage.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -24,7 +23,7 @@ pub(crate) struct AgentCensus(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    seen_at: HashMap<(u64, Option<IpAddr>), Monotonic>,
+    seen_at: HashMap<u64, Monotonic>,
     swept_at: Option<Monotonic>,
 }
 
@@ -36,16 +35,15 @@ impl AgentCensus {
         if is_recent { state.seen_at.len() as u32 } else { 0 }
     }
 
-    /// Notes a call, and returns the number of agents. Older ones all have the ID 0.
-    pub(crate) fn count(&self, id: u64, address: Option<IpAddr>, now: Monotonic) -> u32 {
+    /// Notes a call, and returns the number of agents.
+    pub(crate) fn count(&self, id: u64, now: Monotonic) -> u32 {
         let State { seen_at, swept_at } = &mut *self.0.lock();
         if swept_at.is_none_or(|at| now.since(at) >= SWEEP_INTERVAL) {
             *swept_at = Some(now);
             seen_at.retain(|_, at| now.since(*at) < RETENTION);
         }
-        let key = (id, address.filter(|_| id == 0));
-        if seen_at.len() < AGENTS_MAX || seen_at.contains_key(&key) {
-            seen_at.insert(key, now);
+        if seen_at.len() < AGENTS_MAX || seen_at.contains_key(&id) {
+            seen_at.insert(id, now);
         }
         seen_at.len() as u32
     }
@@ -59,9 +57,9 @@ mod tests {
     fn agents_count_once_until_they_expire() {
         let census = AgentCensus::default();
         let start = Monotonic::from_nanos(0);
-        for (id, host, expected) in [(7, 1, 1), (7, 2, 1), (0, 1, 2), (0, 1, 2), (0, 2, 3)] {
-            assert_eq!(census.count(id, Some([10, 0, 0, host].into()), start), expected);
+        for (id, expected) in [(7, 1), (7, 1), (3, 2)] {
+            assert_eq!(census.count(id, start), expected);
         }
-        assert_eq!(census.count(8, None, start.plus(RETENTION)), 1);
+        assert_eq!(census.count(8, start.plus(RETENTION)), 1);
     }
 }

@@ -59,8 +59,7 @@ impl Session {
     }
 }
 
-/// The IDs of a check whose idempotency key is `call:SESSION:SEQUENCE:OLDEST`. Unlike a field of its
-/// own, a key passes through older agents, and older nodes accept it.
+/// The IDs of a check whose idempotency key is `call:SESSION:SEQUENCE:OLDEST`.
 pub(crate) fn ids_of_check(check: &CheckRequest, token: &[u8]) -> Option<CallIds> {
     let mut parts = check.idempotency_key.strip_prefix("call:")?.rsplitn(3, ':');
     let (oldest, sequence) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);

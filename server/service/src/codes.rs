@@ -17,9 +17,6 @@ declare_errors! {
         /// The node cannot write a durable counter to its data directory, and has counted nothing or
         /// all. Repair the disk; no restart is needed.
         DISK_FAULT = 503 "disk_fault",
-        /// The request needs a higher feature level. Upgrade all members, and remove
-        /// `cluster.max_feature_level`.
-        FEATURE_LEVEL = 503 "feature_level",
         /// The counter store is full and cannot evict a counter. Raise `counter_store.max_counters`
         /// or `counter_store.max_size`; for calendar, credit and metered limits,
         /// `counter_store.max_durable_counters`.

@@ -103,7 +103,7 @@ impl InheritedSockets {
     /// # Errors
     /// If that edge listens on none of the `requested` addresses, or the exchange fails.
     pub(super) fn request(requested: &[SocketAddr]) -> anyhow::Result<Option<Self>> {
-        // An edge of an earlier version has no such socket, and is checked only below.
+        // If no edge runs here, the next step says so.
         if let Ok(stream) = UnixStream::connect(socket::usable_path(inspection_path())?) {
             Self::receive(stream, requested)?;
         }

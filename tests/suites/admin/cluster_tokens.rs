@@ -17,9 +17,6 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const ADMIN: &str = "admin: {address: \"127.0.0.1:0\"}";
 pub(crate) const WITH_TOKENS: &str = "admin: {address: \"127.0.0.1:0\", tokens_file: tokens.json}";
 
-/// Emulates a version whose cluster stores no records.
-const OLD: &str = "  max_feature_level: 2\n";
-
 /// A new token for admins, and its ID.
 pub(crate) fn create_token(node: &Node) -> anyhow::Result<(String, String)> {
     let created = node.run_json(&[
@@ -122,22 +119,6 @@ async fn revoked_token_never_returns() -> anyhow::Result<()> {
     }
     fs::write(&file, &old)?;
     cluster.start_all_again(&NAMES).await?;
-    expect(&cluster, &valid, &revoked).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn recordless_members_share_token_file() -> anyhow::Result<()> {
-    let mut cluster = Cluster::start_with(OLD, LIMITS, SECTIONS).await?;
-    let [valid, revoked, id] = share_tokens(&mut cluster).await?;
-    cluster.nodes()[2].run_json(&["admin", "token", "revoke", &id, "--yes"])?;
-    wait_status(&cluster, &revoked, 401).await?;
-    edit_all(&cluster, OLD, "")?;
-    restart_all(&mut cluster).await?;
-    expect(&cluster, &valid, &revoked).await?;
-    // From now on it needs no file.
-    edit_all(&cluster, WITH_TOKENS, ADMIN)?;
-    cluster.stop("b").await?;
-    cluster.start_again("b").await?;
     expect(&cluster, &valid, &revoked).await
 }
 

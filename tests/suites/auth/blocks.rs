@@ -155,25 +155,6 @@ routes: [{{id: all, auth: corp, direct_response: {{body: ok}}}}]
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_features_need_their_feature_level() -> anyhow::Result<()> {
-    let sections = format!("{SECTIONS}limits: {{plan: {{by: [client], rate: 1/s, wait: 1s}}}}\n");
-    let cluster = Cluster::start_with("  max_feature_level: 8\n", LIMITS, &sections).await?;
-    wait_level(&cluster, 8).await?;
-    let commands: [&[&str]; 3] = [
-        &["blocks", "create", "--client", "acme", "--reason", "test", "--dry-run"],
-        &["blocks", "create", "--client", "acme", "--reason", "test"],
-        &["keys", "create", "--client", "acme", "--limit", "plan=unlimited"],
-    ];
-    for command in commands {
-        let refused = cluster.run_json("a", command).err().context("it was accepted")?;
-        ensure!(format!("{refused:#}").contains("max_feature_level"), "{refused:#}");
-    }
-    let status = cluster.run_json("a", &["status"])?;
-    ensure!(status.to_string().contains("`wait`"), "{status}");
-    Ok(())
-}
-
 #[tokio::test]
 async fn public_list_spares_local_callers() -> anyhow::Result<()> {
     let node = Tollgate::builder().sections(SECTIONS).edge("").start().await?;

@@ -5,10 +5,8 @@ use serde_json::{Value, json};
 use tollgate_proto::v1::authorization_client::AuthorizationClient;
 use tollgate_proto::v1::{AuthorizeRequest, AuthorizeVerdict, Header};
 use tollgate_tests::agent::Agent;
-use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
-use tollgate_tests::wait::{self, Probe};
 
 pub(super) const SECTIONS: &str = r#"
 providers:
@@ -164,35 +162,6 @@ async fn retry_is_bound_to_its_call() -> anyhow::Result<()> {
     it.key = "guess".to_owned();
     ensure!(it.authorize("api", attempt(1)).await?["verdict"] == "denied");
     it.expect_bill(5)
-}
-
-#[tokio::test]
-async fn low_feature_level_refuses_attempts() -> anyhow::Result<()> {
-    let options = ClusterOptions {
-        keys: "  data_dir: data\n  durability: os\n  max_feature_level: 16\n",
-        limits: crate::cluster::LIMITS,
-        sections: SECTIONS,
-        decide_keys: ", permissions: [agent]",
-        http_keys: ", permissions: [authorize]",
-        ..ClusterOptions::default()
-    };
-    let (cluster, mut call) = (Cluster::start_with_options(options).await?, attempt(1));
-    call["route"] = "api".into();
-    let (node, dir) = (cluster.nodes()[0].addresses(), tempfile::tempdir()?);
-    let keys = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
-    let agent = Agent::start(dir.path(), "agent", &[node.decide], keys, SECTIONS).await?;
-    for address in [node.http, agent.address("http")?] {
-        wait::until("a refusal", TIMEOUT, async || {
-            match http::post(address, "/v1/authorize", &[], call.to_string()).await {
-                Ok(it) if it.status == 503 && it.text().contains("feature_level") => {
-                    Probe::Ready(())
-                }
-                other => Probe::NotYet(format!("{other:?}")),
-            }
-        })
-        .await?;
-    }
-    Ok(())
 }
 
 #[tokio::test]

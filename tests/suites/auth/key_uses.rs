@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tollgate_tests::agent::Agent;
-use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
+use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::http;
 use tollgate_tests::network::LinkState;
 use tollgate_tests::process::Signal;
@@ -17,7 +17,6 @@ use tollgate_tests::wait::{self, Probe};
 use super::api_keys::explained_status;
 use super::blocks::Door;
 use crate::cluster::LIMITS;
-use crate::cluster::feature_levels::{NEW, wait_level};
 
 const SECTIONS: &str = "providers: {keys: {api_key: {}}}\nroutes: [{id: all, auth: keys}]\n";
 
@@ -101,28 +100,9 @@ async fn unknown_address_is_in_no_network() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn upgrade_starts_the_recording() -> anyhow::Result<()> {
-    const OLD: &str = "  max_feature_level: 20\n";
-    let mut cluster = Cluster::start_with(OLD, LIMITS, SECTIONS).await?;
-    wait_level(&cluster, 20).await?;
+async fn every_member_knows_unused_keys() -> anyhow::Result<()> {
+    let cluster = Cluster::start_with("", LIMITS, SECTIONS).await?;
     let old = cluster.run_json("a", &["keys", "create", "--client", "acme"])?;
-    let commands: [&[&str]; 4] = [
-        &["keys", "create", "--client", "acme", "--label", "env=ci"],
-        &["keys", "create", "--client", "acme", "--allow-from", "10.0.0.0/8", "--dry-run"],
-        &["keys", "update", id(&old)?, "--allow-from", "10.0.0.0/8"],
-        &["keys", "list", "--unused", "1s"],
-    ];
-    for command in commands {
-        let refused = cluster.run_json("a", command).err().context("it was accepted")?;
-        ensure!(format!("{refused:#}").contains("level 21"), "{refused:#}");
-    }
-    for name in NAMES {
-        cluster.edit_config(name, OLD, "")?;
-        cluster.stop(name).await?;
-        cluster.start_again(name).await?;
-        cluster.wait_healthy().await?;
-    }
-    wait_level(&cluster, NEW).await?;
     let list = cluster.run_json("a", &["keys", "list", "--unused", "1h"])?;
     ensure!(list["keys"] == json!([]) && list["warnings"][0].is_string(), "{list}");
     wait::until("the unused key", TIMEOUT, async || {

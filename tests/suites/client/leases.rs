@@ -342,23 +342,3 @@ async fn only_permitted_callers_get_leases() -> anyhow::Result<()> {
     ensure!(client.try_check(&large.idempotency_key("k")) == TryCheck::Undecided);
     Ok(())
 }
-
-#[tokio::test]
-async fn older_members_keep_limits_exact() -> anyhow::Result<()> {
-    let cluster =
-        Cluster::start_with("  max_feature_level: 5\n", crate::cluster::LIMITS, LIMITS).await?;
-    let node = &cluster.nodes()[0];
-    let client = builder(&[node.addresses().decide]).build()?;
-    wait::until("renewals", TIMEOUT, async || {
-        let result = client.check(&check("large")).await;
-        let metrics = tollgate_tests::http::get(node.addresses().admin, "/metrics", &[]).await;
-        let local = local_decisions(node.addresses().admin).await;
-        match metrics.ok().and_then(|it| it.metric("tollgate_lease_renewals_total{result=\"ok\"}"))
-        {
-            _ if local > 0 || result.is_err() => Probe::Never(format!("{result:?}")),
-            Some(2..) => Probe::Ready(()),
-            other => Probe::NotYet(format!("{other:?}")),
-        }
-    })
-    .await
-}

@@ -4,14 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::ensure;
-use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
+use tollgate_tests::cluster::Cluster;
 use tollgate_tests::http::{self, HttpResponse};
-use tollgate_tests::printed::has_values;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
 use super::LIMITS;
-use super::feature_levels::{NEW, wait_level};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -21,32 +19,9 @@ async fn check(node: SocketAddr, hits: u64) -> anyhow::Result<HttpResponse> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mixed_cluster_refuses_a_ban() -> anyhow::Result<()> {
-    let pinned = "  max_feature_level: 20\n";
-    let sections = "limits: {logins: {limit: 1, window: 15m, shadow: false}}
-routes: [{id: login, auth: none, limits: [logins], on_unavailable: allow, direct_response: {}}]
-";
-    let listeners = "  edge: {address: '127.0.0.1:0'}\n";
-    let options =
-        ClusterOptions { keys: pinned, limits: LIMITS, sections, listeners, ..Default::default() };
-    let mut cluster = Cluster::start_with_options(options).await?;
-    wait_level(&cluster, 20).await?;
-    for name in NAMES {
-        cluster.stop(name).await?;
-        cluster.edit_config(name, pinned, "")?;
-        cluster.edit_config(name, "shadow: false", "penalty: {min: 1h}")?;
-        cluster.start_again(name).await?;
-        cluster.wait_healthy().await?;
-        if name == "a" {
-            let node = cluster.node(name)?;
-            let refused = check(node.addresses().http, 1).await?;
-            ensure!(refused.text().contains("feature_level"), "{refused:?}");
-            ensure!(http::get(node.edge_addr()?, "/", &[]).await?.status == 503);
-            let status = node.run_json(&["status"])?.to_string();
-            ensure!(has_values(&status, &["logins", "penalty.min", "21"]), "{status}");
-        }
-    }
-    wait_level(&cluster, NEW).await?;
+async fn ban_holds_at_every_member() -> anyhow::Result<()> {
+    let sections = "limits: {logins: {limit: 1, window: 15m, penalty: {min: 1h}}}\n";
+    let cluster = Cluster::start_with("", LIMITS, sections).await?;
     let banned = check(cluster.nodes()[0].addresses().http, 2).await?;
     ensure!(banned.status == 429, "{banned:?}");
     for node in cluster.nodes() {

@@ -10,8 +10,11 @@ use crate::cluster::callers::Callers;
 use crate::cluster::faults::hits;
 use crate::cluster::{LIMITS, SECTIONS};
 
-/// Emulates the first version, which has one feature level.
-const OLD: &str = "  max_feature_level: 1\n";
+/// The lowest level at which this version serves.
+const FLOOR: u64 = 21;
+
+/// Emulates a version that knows no higher level.
+const OLD: &str = "  max_feature_level: 21\n";
 
 /// The newest that this version knows.
 pub(crate) const NEW: u64 = 23;
@@ -36,12 +39,12 @@ pub(crate) async fn wait_level(cluster: &Cluster, level: u64) -> anyhow::Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rolling_upgrade_raises_feature_level() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(OLD, LIMITS, SECTIONS).await?;
-    wait_level(&cluster, 1).await?;
+    wait_level(&cluster, FLOOR).await?;
     let mut history = Callers::new(&cluster, 2)?.run(check, 20).await?;
     for name in NAMES {
         // Old and new nodes count as one.
         let status = cluster.nodes().first().context("no node")?.status()?;
-        ensure!(status["feature_level"] == 1, "{status}");
+        ensure!(status["feature_level"] == FLOOR, "{status}");
         cluster.edit_config(name, OLD, "")?;
         cluster.stop(name).await?;
         cluster.start_again(name).await?;
@@ -53,7 +56,7 @@ async fn rolling_upgrade_raises_feature_level() -> anyhow::Result<()> {
     cluster.edit_config("a", "  members:\n", &format!("{OLD}  members:\n"))?;
     cluster.stop("a").await?;
     let refused = cluster.start_again("a").await.err().context("it came back")?;
-    let values = ["cluster.max_feature_level", &NEW.to_string(), "1"];
+    let values = ["cluster.max_feature_level", &NEW.to_string(), &FLOOR.to_string()];
     ensure!(has_values(&format!("{refused:#}"), &values), "{refused:#}");
     Ok(())
 }

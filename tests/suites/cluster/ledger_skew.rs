@@ -4,12 +4,10 @@ use std::ops::Range;
 
 use anyhow::ensure;
 use tollgate_client::{Check, Client, Decide as _, Descriptor};
-use tollgate_tests::cluster::{Cluster, NAMES};
+use tollgate_tests::cluster::Cluster;
 
 use crate::client::lease_fixture::builder;
-use crate::cluster::feature_levels::{NEW, wait_level};
 
-const OLD: &str = "  max_feature_level: 6\n";
 const LIMITS: &str = "
 domain: api
 descriptors:
@@ -32,17 +30,10 @@ async fn charge(cluster: &Cluster, hundreds: Range<u32>) -> anyhow::Result<u64> 
 }
 
 #[tokio::test]
-async fn upgraded_group_uses_the_whole_store() -> anyhow::Result<()> {
-    let mut cluster =
-        Cluster::start_with(OLD, LIMITS, "counter_store: {max_counters: 6000}\n").await?;
-    charge(&cluster, 0..5).await?;
-    for name in NAMES {
-        cluster.edit_config(name, OLD, "")?;
-        cluster.stop(name).await?;
-        cluster.start_again(name).await?;
-    }
-    wait_level(&cluster, NEW).await?;
-    charge(&cluster, 5..40).await?;
+async fn one_group_uses_the_whole_store() -> anyhow::Result<()> {
+    let sections = "counter_store: {max_counters: 6000}\n";
+    let cluster = Cluster::start_with("", LIMITS, sections).await?;
+    charge(&cluster, 0..40).await?;
     ensure!(charge(&cluster, 0..40).await? == 7, "a user has a fresh quota");
     Ok(())
 }

@@ -10,7 +10,7 @@ use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::http::post;
 use tollgate_tests::wait::{self, Probe};
 
-use super::{TIMEOUT, check, items, used, words};
+use super::{TIMEOUT, items, used, words};
 use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
 
@@ -122,27 +122,5 @@ async fn leader_kills_change_no_total() -> anyhow::Result<()> {
         used(&totals)? == 1_000 && credits["spent"] == 800 && credits["balance"] == 0,
         "{totals} {balances}"
     );
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mixed_cluster_refuses_the_new_keys() -> anyhow::Result<()> {
-    const OLD: &str = "  max_feature_level: 20\n";
-    let mut cluster =
-        start(&format!("{KEYS}{OLD}"), &SECTIONS.replace(", else: credits", "")).await?;
-    wait_level(&cluster, 20).await?;
-    for (from, to) in [(OLD, ""), ("metered: true", "metered: true, rollover: 100")] {
-        cluster.edit_config("a", from, to)?;
-    }
-    cluster.stop("a").await?;
-    cluster.start_again("a").await?;
-    let http = cluster.node("a")?.addresses().http;
-    ensure!(check(http, ["yearly", "acme"], 1).await? == 503);
-    let status = cluster.command_line("a")?.arg("status").output()?;
-    let text = String::from_utf8([status.stdout, status.stderr].concat())?;
-    ensure!(text.contains("`yearly`") && text.contains("`rollover`"), "{text}");
-    let top_up = words("credits add credits 5 --client acme --id trial --expires 1d");
-    let refused = cluster.run_json("a", &top_up).err().context("it was added")?;
-    ensure!(refused.to_string().contains("21"), "{refused}");
     Ok(())
 }

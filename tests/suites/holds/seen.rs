@@ -171,14 +171,3 @@ async fn cluster_shows_holds_and_debt() -> anyhow::Result<()> {
     let operator = Operator { run_json: &|line| node.run_json(line), admin, http };
     operator.follows_requests(&model, edge.address).await
 }
-
-#[tokio::test]
-async fn status_warns_below_level_10() -> anyhow::Result<()> {
-    let sections = sections(Model::start().await?.address);
-    let cluster = Cluster::start_with("  max_feature_level: 9\n", LIMITS, &sections).await?;
-    let troubles = cluster.nodes()[0].run_json(&["status"])?["troubles"].to_string();
-    for value in ["`streams`", "`overdraft`", "4294967295"] {
-        ensure!(troubles.contains(value), "{value}: {troubles}");
-    }
-    Ok(())
-}

@@ -6,11 +6,11 @@ use super::tests::{grant, hit, noon, thresholds};
 use super::*;
 
 fn monthly(limit: u64, first: u32) -> Quota {
-    Quota { keeps_books: true, keeps_old_days: true, ..tests::monthly(limit, first) }
+    tests::at_level_16(tests::monthly(limit, first))
 }
 
 fn credits(limit: u64) -> Quota {
-    Quota { keeps_books: true, ..tests::credits(limit) }
+    tests::at_level_16(tests::credits(limit))
 }
 
 fn charge(account: &mut Account, tier: &str, charge: Charge, day: u32) {

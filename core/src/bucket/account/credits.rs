@@ -29,7 +29,7 @@ impl Account {
     /// # Errors
     /// [`TopUpError`].
     pub fn top_up(&mut self, quota: &Quota, grant: &Grant, now: Now) -> Result<bool, TopUpError> {
-        if quota.keeps_books {
+        if quota.itemizes_totals() {
             self.open_books(quota);
         }
         self.expire(now.epoch);
@@ -44,7 +44,7 @@ impl Account {
             None => Some(grant.hits),
         };
         let lasting = lasting.ok_or(TopUpError::TooManyExpiries)?;
-        let stored = match self.keeps_books {
+        let stored = match self.itemizes_totals {
             true => grant.stored(now.epoch),
             false => Grant { name: Box::default(), at: Wall::default(), ..*grant },
         };
@@ -80,16 +80,7 @@ impl Account {
     }
 
     const fn grants_max(&self) -> usize {
-        if self.keeps_books { GRANTS_MAX } else { NAMED_MAX }
-    }
-
-    /// Migrates a counter of an earlier feature level, as its first charge at level 16 does.
-    pub fn open_books(&mut self, quota: &Quota) {
-        if !self.keeps_books {
-            self.keeps_books = true;
-            let current = (!quota.is_unlimited()).then_some(quota.limit);
-            self.pay_from_start(self.limit.or(current), self.hits);
-        }
+        if self.itemizes_totals { GRANTS_MAX } else { NAMED_MAX }
     }
 
     /// The credits that are left under this starting balance; negative after an overrun.
@@ -143,7 +134,7 @@ impl Account {
 
     /// Lets a starting balance pay for the latest `hits`, and for any debt.
     pub(super) fn pay_from_start(&mut self, limit: Option<u64>, hits: u64) {
-        let Some(limit) = limit.filter(|_| self.keeps_books && self.is_endless) else { return };
+        let Some(limit) = limit.filter(|_| self.itemizes_totals && self.is_endless) else { return };
         let debt = |account: &Self| account.lasting_balance(0).min(0).unsigned_abs();
         let due = hits.max(debt(self)).min(self.hits.saturating_sub(self.start_spent));
         let paid = due.min(limit.saturating_sub(self.start(0)));

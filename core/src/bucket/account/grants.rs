@@ -18,8 +18,6 @@ const IS_PACKED: u64 = 2;
 const IN_SECONDS: u64 = 4;
 const FLAG_BITS: u32 = 3;
 
-const LEGACY_GRANT_BYTES: usize = 40;
-
 /// One top-up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Grant {
@@ -113,11 +111,6 @@ impl Grants {
 
     pub(super) const fn bytes(&self) -> usize {
         size_of::<Self>() + self.0.len()
-    }
-
-    /// The size on which all versions agree for a counter without books, which keeps no names.
-    pub(super) fn legacy_bytes(&self) -> usize {
-        LEGACY_GRANT_BYTES * self.iter().count()
     }
 }
 

@@ -166,7 +166,7 @@ impl Account {
 
     /// Books the changes of the totals since `before` under `terms`.
     pub(crate) fn itemize(&mut self, before: &Self, terms: &Terms) {
-        if !self.keeps_books {
+        if !self.itemizes_totals {
             return;
         }
         let spans @ [day, window] = self.latest_spans();

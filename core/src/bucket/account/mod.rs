@@ -7,6 +7,7 @@ mod credits;
 mod expiring;
 mod grants;
 mod history;
+mod legacy;
 mod lines;
 mod notice;
 mod redating;
@@ -59,11 +60,11 @@ pub struct Account {
     pub is_endless: bool,
     /// Whether it records notices.
     pub notifies: bool,
-    /// See [`Quota::keeps_old_days`].
+    /// Whether daily totals expire by their number. False under [old rules](crate::limit::LegacyRules).
     pub keeps_old_days: bool,
-    /// See [`Quota::keeps_books`]. Once set, it stays.
-    pub keeps_books: bool,
-    /// See [`Quota::has_exact_refunds`]. Once set, it stays.
+    /// See [`Quota::itemizes_totals`]. Once set, it stays.
+    pub itemizes_totals: bool,
+    /// Whether a rollback leaves the counter as if the charge had never been made. Once set, it stays.
     pub has_exact_refunds: bool,
     /// The highest limit under which a denial was noted.
     pub denied_limit: Option<u64>,
@@ -293,7 +294,8 @@ impl Account {
     /// Bytes that it holds.
     pub(super) fn bytes(&self) -> usize {
         let shared = |len: usize| len + 2 * size_of::<usize>();
-        let grants = |all: &Grants| if self.keeps_books { all.bytes() } else { all.legacy_bytes() };
+        let grants =
+            |all: &Grants| if self.itemizes_totals { all.bytes() } else { all.legacy_bytes() };
         ACCOUNTED_BYTES
             + self.past.as_deref().map_or(0, |past| shared(past.len()))
             + self.past_lines.as_deref().map_or(0, |past| shared(past.len()))

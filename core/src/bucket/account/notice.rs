@@ -50,7 +50,7 @@ impl Account {
         // Strangers without any quota must not fill the store.
         let may_store = !self.is_blank() || quota.limit > 0 && quota.storage == Storage::Durable;
         let is_first = self.noted < Notice::EXHAUSTED && self.denied_limit < Some(quota.limit);
-        if self.keeps_books && self.notifies && !fits && may_store && is_first {
+        if self.itemizes_totals && self.notifies && !fits && may_store && is_first {
             self.denied_limit = Some(quota.limit);
             self.note(Some(Portion::ALL), self.used(), now);
         }

@@ -7,11 +7,11 @@ use super::*;
 use crate::limit::Portion;
 
 fn credits(limit: u64) -> Quota {
-    Quota { keeps_books: true, ..tests::credits(limit) }
+    tests::at_level_16(tests::credits(limit))
 }
 
 fn rolling(limit: u64, cap: Option<Portion>) -> Quota {
-    Quota { keeps_books: true, rollover: cap, ..tests::monthly(limit, 30) }
+    tests::at_level_16(Quota { rollover: cap, ..tests::monthly(limit, 30) })
 }
 
 /// Adds credits on day 31 that last until noon of `day`.

@@ -49,7 +49,7 @@ impl Account {
         let day = Day::at(charged_at.epoch, quota.period.utc_offset);
         if is_running && self.window.hits > 0 {
             let has_day =
-                self.keeps_books && self.hits_of_days(self.window.first_day..=day) >= hits;
+                self.itemizes_totals && self.hits_of_days(self.window.first_day..=day) >= hits;
             return self.unmeter(hits, if has_day { day } else { self.day });
         }
         if !quota.is_metered {

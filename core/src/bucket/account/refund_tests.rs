@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::tests::{credits, grant, monthly, noon};
 use super::*;
-use crate::limit::Portion;
+use crate::limit::{LegacyRules, Portion};
 
 const LIMIT: u64 = 10;
 
@@ -26,7 +26,7 @@ use Step::{Charge as Hit, Fail, Refund, Reset, Start, TopUp, Wait};
 
 /// A counter as a store keeps it, beside one that never sees the charges which are rolled back.
 fn play(quota: Quota, steps: &[Step]) -> [Account; 2] {
-    let quota = Quota { keeps_books: true, has_exact_refunds: true, notifies: false, ..quota };
+    let quota = Quota { legacy: LegacyRules::default(), notifies: false, ..quota };
     let mut both = [Account::default(), Account::default()];
     let (mut running, mut day) = (Vec::new(), 31);
     for (id, &step) in (0..).zip(steps) {

@@ -46,7 +46,7 @@ impl Account {
             self.expire(now.epoch);
         }
         if self.is_endless {
-            let own = if self.keeps_books { self.start_spent } else { self.limit.unwrap_or(0) };
+            let own = if self.itemizes_totals { self.start_spent } else { self.limit.unwrap_or(0) };
             let bought = self.hits.saturating_sub(own);
             self.granted = self.granted.saturating_sub_unsigned(bought);
         }
@@ -69,7 +69,7 @@ impl Account {
             .expiring
             .clone()
             .filter(|_| self.expiring().spent() > 0 || is_exact && self.hits > 0);
-        if !(self.is_endless && self.keeps_books) || lasting == 0 && expiring.is_none() {
+        if !(self.is_endless && self.itemizes_totals) || lasting == 0 && expiring.is_none() {
             return;
         }
         let latest = Refundable { after: self.cleared_at, until: now.log, lasting, expiring };
@@ -113,13 +113,13 @@ impl Account {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::tests::{credits, grant, hit, noon};
+    use super::super::tests::{at_level_16, credits, grant, hit, noon};
     use super::*;
     use crate::bucket::Grant;
     use crate::limit::Quota;
 
     fn quota() -> Quota {
-        Quota { keeps_books: true, notifies: false, ..credits(100) }
+        at_level_16(Quota { notifies: false, ..credits(100) })
     }
 
     fn reset(account: &mut Account, day: u32) {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::bucket::Bucket;
-use crate::limit::{Period, Storage, Unit, Window};
+use crate::limit::{LegacyRules, Period, Storage, Unit, Window};
 use crate::time::NANOS_PER_SECOND;
 
 const DAY: u32 = 86_400;
@@ -15,11 +15,27 @@ pub(super) fn noon(day: u32) -> Now {
     Now { log: LogTime::from_nanos(nanos), epoch: Wall::from_nanos(nanos) }
 }
 
-/// Months of 30 days, of which one starts on `first`.
+/// Months of 30 days, of which one starts on `first`, under the rules of feature level 11.
 pub(super) fn monthly(limit: u64, first: u32) -> Quota {
     let period = Period { boundaries: [0, 30, 60].map(|days| (first + days) * DAY), utc_offset: 0 };
     let plain = Quota::per_window(limit, Window::calendar(Unit::Month));
-    Quota { period, storage: Storage::Durable, is_metered: true, notifies: true, ..plain }
+    let legacy = LegacyRules {
+        expires_days_by_date: true,
+        has_plain_totals: true,
+        has_inexact_refunds: true,
+        ..LegacyRules::default()
+    };
+    Quota { period, storage: Storage::Durable, is_metered: true, notifies: true, legacy, ..plain }
+}
+
+/// The quota under the rules of feature level 14.
+fn at_level_14(quota: Quota) -> Quota {
+    Quota { legacy: LegacyRules { expires_days_by_date: false, ..quota.legacy }, ..quota }
+}
+
+/// The quota under the rules of feature levels 16 to 22.
+pub(super) fn at_level_16(quota: Quota) -> Quota {
+    Quota { legacy: LegacyRules { has_inexact_refunds: true, ..LegacyRules::default() }, ..quota }
 }
 
 pub(super) fn credits(limit: u64) -> Quota {
@@ -96,7 +112,7 @@ fn top_up_applies_once_and_outlasts_windows() {
 #[test]
 fn full_history_takes_less_than_a_kibibyte() {
     let (mut account, quota) = (Account::default(), monthly(HITS_MAX, 30));
-    let quota = Quota { notifies: false, keeps_old_days: true, ..quota };
+    let quota = at_level_14(Quota { notifies: false, ..quota });
     (30..600).for_each(|day| _ = hit(&mut account, &quota, 1 << 27, day));
     let history = account.history();
     assert_eq!(
@@ -109,7 +125,7 @@ fn full_history_takes_less_than_a_kibibyte() {
 #[test]
 fn hit_in_the_future_keeps_past_days() {
     let mut account = Account::default();
-    let quota = Quota { keeps_old_days: true, ..credits(100) };
+    let quota = at_level_14(credits(100));
     for (hits, day) in [(1, 31), (2, 32), (4, 4_000)] {
         hit(&mut account, &quota, hits, day);
     }

@@ -15,11 +15,7 @@ impl Account {
     /// Adopts the settings of `quota`, and starts the window of `now` if the latest has ended.
     pub(super) fn advance(&mut self, quota: &Quota, now: Now) {
         (self.is_endless, self.notifies) = (quota.window.is_endless(), quota.notifies);
-        self.keeps_old_days = quota.keeps_old_days;
-        self.has_exact_refunds |= quota.has_exact_refunds;
-        if quota.keeps_books {
-            self.open_books(quota);
-        }
+        self.adopt_rules(quota);
         self.expire(now.epoch);
         if quota.rollover.is_some() {
             self.rollover.get_or_insert_default();
@@ -77,7 +73,7 @@ impl Account {
 
     /// Whether a billing day or `week_start` can move the window.
     fn may_move_by_days(&self, quota: &Quota) -> bool {
-        self.keeps_books
+        self.itemizes_totals
             && quota.window.alignment() == Alignment::Calendar
             && matches!(quota.window.unit(), Unit::Week | Unit::Month)
     }

@@ -11,7 +11,6 @@ check() {
   fi
   get "$3/readyz" >/dev/null || echo "$2 is not ready"
   echo "$metrics" | awk -v role="$1" -v name="$2" -v hash="$((0x$(echo "$4" | cut -c 1-12)))" '
-    # Older versions lack this metric, and count as current.
     $1 == "tollgate_config_file_hash" && $2 != hash + 0 { is_behind = 1 }
     $1 == "tollgate_config_last_reload_success" && $2 == 0 { has_rejected = 1 }
     /^tollgate_raft_has_leader/ { groups++; leaders += $NF }

@@ -18,7 +18,6 @@ use tollgate_core::store::Weights;
 use self::resource::{Resource, Spread};
 use super::GatewayParts;
 use super::traits::{GroupHandle, GroupId, GroupSummary, ReadCapacity};
-use crate::meta::{LEVEL_OF_RESIZING, LEVEL_OF_WEIGHTS};
 
 /// The bytes of a typical key.
 const KEY_BYTES: usize = 128;
@@ -44,7 +43,7 @@ impl Capacity {
 
     /// A group's equal part.
     pub(super) fn part(&self) -> GroupBounds {
-        (self.read)().0
+        (self.read)()
     }
 
     /// Bytes of batches after which a leader checks its bounds without waiting for the next tick.
@@ -60,20 +59,18 @@ impl Capacity {
         groups.sort_by_key(|group| group.id() != id);
         let summaries: Vec<_> = groups.iter().map(|group| group.summary()).collect();
         let by_limit = || groups.iter().map(|group| group.usage_by_limit()).collect();
-        let (part, level) = (self.read)();
-        resize(part, level, &summaries, by_limit, is_trim_due)
+        resize(self.part(), &summaries, by_limit, is_trim_due)
     }
 }
 
 /// Resizes the first of `groups`.
 fn resize(
     part: GroupBounds,
-    level: u32,
     groups: &[GroupSummary],
     by_limit: impl FnOnce() -> Vec<BTreeMap<DomainTag, Usage>>,
     is_trim_due: bool,
 ) -> Option<Command> {
-    let own = groups.first().filter(|_| level >= LEVEL_OF_RESIZING)?;
+    let own = groups.first()?;
     let current = own.bounds?;
     let spread = |used: fn(&Usage) -> usize| Spread::new(groups.iter().map(|it| used(&it.usage)));
     // An emptier store evicts nothing, and need not count its limits.
@@ -95,8 +92,7 @@ fn resize(
         reservations_max: reservations.strict_bound(),
     };
     let scarce = if keys.fill() >= bytes.fill() { &keys } else { &bytes };
-    let weights =
-        if level >= LEVEL_OF_WEIGHTS { weights(&tags, scarce) } else { Weights::default() };
+    let weights = weights(&tags, scarce);
     let is_off = |resource: &Resource, old: usize, new: usize| {
         old.abs_diff(new) > new / TOLERANCE_DIVISOR || resource.fill() > 1.0 && new < old
     };

@@ -4,14 +4,12 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use tollgate_core::command::{Call, ChargeOp};
 use tollgate_core::key::Key;
-use tollgate_core::limit::Quota;
 use tollgate_core::replica::{Batch, Replica};
 use tollgate_core::time::Now;
 
 use super::*;
 use crate::gateway::fixture::{each, hits, per_hour};
 use crate::gateway::group_handle::summarize;
-use crate::meta::LEVEL_MAX;
 
 const BY_KEYS: GroupBounds =
     GroupBounds { keys_max: 8_000, bytes_max: 1 << 30, reservations_max: 100 };
@@ -29,14 +27,13 @@ const KEYS_MAX: usize = 24_480;
 
 struct Store {
     part: GroupBounds,
-    level: u32,
     groups: [Replica; 3],
     added: u64,
 }
 
 impl Store {
     fn new(part: GroupBounds) -> Self {
-        let mut store = Self { part, level: LEVEL_MAX, groups: Default::default(), added: 0 };
+        let mut store = Self { part, groups: Default::default(), added: 0 };
         (0..3).for_each(|group| store.apply(group, Command::SetBounds(part)));
         store
     }
@@ -54,7 +51,7 @@ impl Store {
             summaries.swap(0, group);
             limits.swap(0, group);
             let is_due = summaries[0].usage.trims_due > 0;
-            if let Some(command) = resize(self.part, self.level, &summaries, || limits, is_due) {
+            if let Some(command) = resize(self.part, &summaries, || limits, is_due) {
                 self.apply(group, command);
             }
         }
@@ -69,7 +66,7 @@ impl Store {
             self.added += 1;
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.added);
             let (key, domain) = (Key::from_halves(hash >> 32, hash), DomainTag(limit));
-            let quota = Quota { tracks_last_request: true, ..per_hour(u64::from(limit % 1_000)) };
+            let quota = per_hour(u64::from(limit % 1_000));
             let op = ChargeOp { key, domain, ..hits(0, quota, 1) };
             self.apply(group, each(vec![op]).command);
         }
@@ -205,11 +202,9 @@ fn lone_flood_keeps_bounds_and_counters() {
 }
 
 #[test]
-fn weights_wait_for_their_level() {
-    let mut store = Store { level: LEVEL_OF_RESIZING, ..Store::new(BY_KEYS) };
+fn limit_in_one_group_weighs_less() {
+    let mut store = Store::new(BY_KEYS);
     store.add(&[0], 20_000, AMPLE);
-    assert_eq!(*store.groups[0].weights(), Weights::default());
-    store.level = LEVEL_OF_WEIGHTS;
     store.tick();
     assert_eq!(store.groups[0].weights().of(DomainTag(AMPLE)), Weights::EVEN / 3);
 }

@@ -5,22 +5,28 @@ use tollgate_core::bucket::Grant;
 use tollgate_core::limit::{Overflow, Portion, Thresholds};
 
 use super::*;
-use crate::meta::{
-    LEVEL_OF_BILLS, LEVEL_OF_BOOKS, LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_ONE_REFUND, LEVEL_OF_PLANS,
-    LEVEL_OF_RESET_REFUNDS,
-};
 
 /// A metered month and credits, with top-ups, notices and a deletion.
 pub(super) fn commands(level: u32) -> Vec<Command> {
-    let keeps_books = level >= LEVEL_OF_BOOKS;
+    let legacy = LegacyRules {
+        expires_days_by_date: level < since::OLD_DAYS,
+        has_plain_totals: level < since::BOOKS,
+        has_inexact_refunds: true,
+        ..LegacyRules::default()
+    };
     let period =
         Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
     let op = |number: u64, window, hits| {
         let (storage, is_metered, notifies) = (Storage::Durable, number != 21, true);
-        let quota =
-            Quota { period, storage, is_metered, notifies, ..Quota::per_window(10, window) };
-        let quota = Quota { keeps_old_days: level >= LEVEL_OF_OLD_DAYS, keeps_books, ..quota };
-        let quota = Quota { source: QuotaSource(u32::from(level >= LEVEL_OF_DECISIONS)), ..quota };
+        let quota = Quota {
+            period,
+            storage,
+            is_metered,
+            notifies,
+            legacy,
+            ..Quota::per_window(10, window)
+        };
+        let quota = Quota { source: QuotaSource(u32::from(level >= since::DECISIONS)), ..quota };
         ChargeOp { quota, ..charging(number, Charge::Hits(hits)) }
     };
     let (month, credits) = (op(18, Window::calendar(Unit::Month), 8), op(21, Window::ENDLESS, 14));
@@ -38,8 +44,8 @@ pub(super) fn commands(level: u32) -> Vec<Command> {
     ];
     let each = |charges| Command::Charge { charges, atomicity: Atomicity::Independent };
     let (name, books) =
-        if keeps_books { ("payment".into(), books(&month)) } else { Default::default() };
-    let plans = if level >= LEVEL_OF_PLANS { plans(&month, &credits) } else { Vec::new() };
+        if level >= since::BOOKS { ("payment".into(), books(&month)) } else { Default::default() };
+    let plans = if level >= since::PLANS { plans(&month, &credits) } else { Vec::new() };
     let all = [
         Command::TopUp {
             op: Box::new(credits.clone()),
@@ -114,7 +120,7 @@ fn books(month: &ChargeOp) -> Vec<Command> {
 
 /// Bills of each kind, one that its sender has closed, and a charge that comes after its void.
 pub(super) fn bills(level: u32, charged_at: Now) -> Vec<Call> {
-    let (LEVEL_OF_BILLS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0)) else {
+    let (since::BILLS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0)) else {
         return Vec::new();
     };
     let charges = vec![ChargeOp { key: Key::from_halves(40, 40), charge: Charge::Hits(1), ..*op }];
@@ -129,7 +135,7 @@ pub(super) fn bills(level: u32, charged_at: Now) -> Vec<Call> {
     calls.extend([4, 5].map(|it| call(BillKind::Random, it, charge.clone())));
     let rollback = Command::RollBack { charges, charged_at };
     calls.push(call(BillKind::Redeemed, 6, rollback.clone()));
-    if level >= LEVEL_OF_ONE_REFUND {
+    if level >= since::ONE_REFUND {
         calls.extend([2, 3].map(|it| call(BillKind::Redeemed, it, rollback.clone())));
         calls.push(Call::new(Command::Void { ids: vec![id(3)] }));
     }
@@ -138,7 +144,7 @@ pub(super) fn bills(level: u32, charged_at: Now) -> Vec<Call> {
 
 /// A charge that top-ups of both kinds have paid, of which a part is refunded after a reset.
 pub(super) fn reset_refund(level: u32, charged_at: Now) -> Vec<Call> {
-    let (LEVEL_OF_RESET_REFUNDS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0))
+    let (since::RESET_REFUNDS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0))
     else {
         return Vec::new();
     };
@@ -163,11 +169,12 @@ pub(super) fn reset_refund(level: u32, charged_at: Now) -> Vec<Call> {
 
 /// A rollback after a later charge and a refund, which frees credits that expire.
 pub(super) fn exact_refund(level: u32, charged_at: Now) -> Vec<Call> {
-    let (LEVEL_OF_EXACT_REFUNDS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0))
+    let (since::EXACT_REFUNDS.., Command::TopUp { op, .. }) = (level, commands(level).remove(0))
     else {
         return Vec::new();
     };
-    let (key, quota) = (Key::from_halves(61, 61), Quota { has_exact_refunds: true, ..op.quota });
+    let key = Key::from_halves(61, 61);
+    let quota = Quota { legacy: LegacyRules::default(), ..op.quota };
     let op = |charge| ChargeOp { key, quota, charge, ..(*op).clone() };
     let charge = |it| Command::Charge { charges: vec![op(it)], atomicity: Atomicity::All };
     let expires = Some(Wall::from_nanos(1_800_000_000_000_000_000));

@@ -6,8 +6,7 @@ use tollgate_core::command::{Atomicity, Call, Command};
 use tollgate_core::descriptor::Charge;
 use tollgate_core::limit::Penalty;
 
-use super::charging;
-use crate::meta::LEVEL_OF_PLANS;
+use super::{charging, since};
 
 /// A fixed ban and one that doubles, each started and then retried.
 pub(super) fn calls(level: u32) -> Vec<Call> {
@@ -18,5 +17,5 @@ pub(super) fn calls(level: u32) -> Vec<Call> {
     };
     let charges = vec![banned(810, None), banned(812, Some(Duration::from_secs(86_400)))];
     let call = Call::new(Command::Charge { charges, atomicity: Atomicity::Independent });
-    vec![call; if level >= LEVEL_OF_PLANS { 2 } else { 0 }]
+    vec![call; if level >= since::PLANS { 2 } else { 0 }]
 }

@@ -138,7 +138,7 @@ impl<'a> Model<'a> {
             self.spend(hold, estimate(hold));
         }
         for (id, mut admission) in expired {
-            admission.holds.retain(|hold| hold.op.quota.keeps_books);
+            admission.holds.retain(|hold| hold.op.quota.accepts_late_costs);
             self.lapsed.extend((!admission.holds.is_empty()).then_some((id, admission)));
         }
     }

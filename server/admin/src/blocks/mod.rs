@@ -173,11 +173,7 @@ impl BlockHandler<'_> {
     async fn store(&self, write: Write<'_>, action: Action, blocks: &[Block]) -> ApiResult<()> {
         self.require_store()?;
         if write.dry_run {
-            return if self.registry.level() >= tollgate_raft::meta::LEVEL_OF_BLOCKS {
-                Ok(())
-            } else {
-                Err(WriteError::LevelTooLow.into())
-            };
+            return Ok(());
         }
         let all: Vec<_> = blocks.iter().collect();
         let is_in_doubt =

@@ -45,11 +45,11 @@ fn balance(active: &ActiveConfig, counter: Exported<'_>, has_grants: bool) -> Cr
         let own = active.named_limit_of(operation).and_then(|limit| limit.quota);
         own.filter(|_| quota.is_unlimited()).unwrap_or(quota)
     });
-    // Below feature level 16 too, the starting balance has paid for the first hits.
+    // In a counter that an old release has stored too, the starting balance has paid for the first hits.
     let mut migrated = account.clone();
     migrated.open_books(&quota.unwrap_or(Quota::per_window(0, Window::ENDLESS)));
     migrated.expire(counter.now);
-    let is_migrated = account.keeps_books || quota.is_some_and(|quota| quota.keeps_books);
+    let is_migrated = account.itemizes_totals || quota.is_some_and(|quota| quota.itemizes_totals());
     let account = if is_migrated { &migrated } else { account };
     let balance = account.balance(quota.map(|quota| quota.limit).or(account.limit).unwrap_or(0));
     CreditBalance {

@@ -30,9 +30,7 @@ impl Handle<op::SetClock> for ClientHandler<'_> {
         let repair = audit::track(self.decider.repair_clock(dry_run), is_in_doubt, unknown).await;
         let repair = repair.map_err(|error| match error {
             ClockError::Unfinished(cause) => ApiError::new(cause.error_code(), error.to_string()),
-            ClockError::NoMajority | ClockError::FeatureLevel => {
-                ApiError::conflict(error.to_string())
-            }
+            ClockError::NoMajority => ApiError::conflict(error.to_string()),
         })?;
         let [from, to] = [repair.from, repair.to].map(rfc3339);
         log(audit::write, &from, &format!("{to} redated={}", repair.redated));

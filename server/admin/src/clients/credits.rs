@@ -13,7 +13,6 @@ use tollgate_core::descriptor::{Descriptor, HITS_MAX, Request};
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
 use tollgate_core::plan::Operation;
 use tollgate_core::store::Balance;
-use tollgate_raft::meta::LEVEL_OF_PLANS;
 use tollgate_registry::TrailEntry;
 use tollgate_registry::audit::{self, Action, AuditEvent, UNKNOWN};
 use tollgate_service::decide::DecideError;
@@ -106,9 +105,6 @@ impl ClientHandler<'_> {
         }
         let expires = request.expires.as_deref().filter(|it| *it != "never");
         let expires = expires.map(|it| expiry::parse(it, self.decider.now().epoch));
-        if expires.is_some() && self.registry.level() < LEVEL_OF_PLANS {
-            return Err(DecideError::FeatureLevel.into());
-        }
         Ok(self.decider.grant(&id, amount, expires.transpose()?))
     }
 

@@ -83,7 +83,7 @@ impl KeyHandler<'_> {
         }
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let issuing = &active.authorization.issuing;
-        let validator = KeyValidator::new(&active, self.registry, now);
+        let validator = KeyValidator::new(&active, now);
         let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {
             let text = validate_key_text(&key, allow_placeholders).map_err(ApiError::bad_request);
             let spec = text.and_then(|()| validator.spec(of));

@@ -42,9 +42,6 @@ impl Handle<op::ListKeys> for KeyHandler<'_> {
         let op::ListKeys { client, contains, status, unused_seconds, after, limit } = op;
         let (now, uses) = (self.decider.ledger().wall(), self.registry.key_uses());
         let unused = (unused_seconds > 0).then(|| Duration::from_secs(unused_seconds as u64));
-        if unused.is_some() {
-            request::require_plans("finding unused API keys", self.registry.level())?;
-        }
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
         let is_match = |key: &ApiKey| {
             client.as_ref().is_none_or(|client| *key.client == **client)
@@ -79,7 +76,7 @@ impl Handle<op::ChangeKey> for KeyHandler<'_> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
         let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
-        let change = KeyValidator::new(&active, self.registry, now).change(request)?;
+        let change = KeyValidator::new(&active, now).change(request)?;
         let overrides = change.numbers.iter().flatten();
         warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
         self.find(id).await?;
@@ -139,11 +136,10 @@ impl KeyHandler<'_> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let authorization = &active.authorization;
         let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
-        let spec = KeyValidator::new(&active, self.registry, now).spec(request)?;
+        let spec = KeyValidator::new(&active, now).spec(request)?;
         warnings.extend(spec.numbers.iter().filter_map(|own| warnings::burst(&active, own)));
         let row = |key: &ApiKey| {
             warnings.extend(warnings::replaced_tier(&active, key));
-            warnings.extend(self.older_agents(key, now));
             KeyRow { warnings, is_never_used: true, ..row(key, now) }
         };
         if dry_run {
@@ -231,19 +227,11 @@ impl KeyHandler<'_> {
         let warnings = warnings.chain(warnings::replaced_tier(&active, key));
         let KeyUse { last, unused_since } = self.registry.key_uses().of(key);
         KeyRow {
-            warnings: warnings.chain(self.older_agents(key, now)).collect(),
+            warnings: warnings.collect(),
             last_used_at: last.map(|minute| rfc3339(minute.start())),
             is_never_used: last.is_none() && unused_since == Some(key.created),
             ..row(key, now)
         }
-    }
-
-    /// A warning if the key has networks while an agent is too old to check them.
-    fn older_agents(&self, key: &ApiKey, now: Wall) -> Option<String> {
-        (!key.allow_from.is_empty() && self.registry.key_uses().since() > Some(now)).then(|| {
-            "agents of an older version reject this key, because it has `allow_from`; upgrade them"
-                .to_owned()
-        })
     }
 
     /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
@@ -259,9 +247,6 @@ impl KeyHandler<'_> {
 fn unrecorded(uses: &KeyUses<'_>, length: Duration, now: Wall) -> Option<String> {
     let reason = match uses.since() {
         Some(since) if since.plus(length) <= now => return None,
-        Some(since) if since > now => {
-            "agents of an older version report no uses; upgrade them".to_owned()
-        }
         Some(since) => format!("uses are recorded only since {}", rfc3339(since)),
         None => "no uses are recorded yet".to_owned(),
     };

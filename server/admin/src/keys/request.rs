@@ -9,8 +9,7 @@ use tollgate_admin_api::op::{CreateKeyRequest, UpdateKeyRequest};
 use tollgate_auth::{KeyQuota, KeyStatus, Labels, QuotaOverride, RouteLimit, parse_network};
 use tollgate_config::{KeyQuotaText, Rate, excerpt};
 use tollgate_core::time::Wall;
-use tollgate_raft::meta::LEVEL_OF_PLANS;
-use tollgate_registry::{KeySpec, KeyUpdate, Registry};
+use tollgate_registry::{KeySpec, KeyUpdate};
 use tollgate_service::snapshot::ActiveConfig;
 
 use crate::error::{ApiError, ApiResult};
@@ -21,14 +20,12 @@ const LABEL_NAME_BYTES_MAX: usize = 63;
 /// Validates key requests against the active configuration's per-client limits.
 pub(super) struct KeyValidator<'a> {
     personal: &'a [RouteLimit],
-    /// The cluster's feature level.
-    level: u32,
     now: Wall,
 }
 
 impl<'a> KeyValidator<'a> {
-    pub(super) fn new(active: &'a ActiveConfig, registry: &Registry, now: Wall) -> Self {
-        Self { personal: &active.authorization.personal, level: registry.level(), now }
+    pub(super) fn new(active: &'a ActiveConfig, now: Wall) -> Self {
+        Self { personal: &active.authorization.personal, now }
     }
 
     pub(super) fn spec(&self, request: CreateKeyRequest) -> ApiResult<KeySpec> {
@@ -108,7 +105,6 @@ impl<'a> KeyValidator<'a> {
             let Some(value) = optional("labels", value.unwrap_or_default())? else {
                 return Ok((name, None));
             };
-            self.check_level("labels")?;
             Ok((label_name(name)?, Some(value.into())))
         };
         labels.into_iter().map(label).collect()
@@ -118,7 +114,6 @@ impl<'a> KeyValidator<'a> {
         check_count("allow_from", texts.len())?;
         let mut networks = Vec::new();
         for text in texts {
-            self.check_level("allow_from")?;
             // Its prefix would cut off the whole IPv4 address.
             let is_mapped = |it: &IpNet| it.addr().to_canonical() != it.addr();
             let network = parse_network(text).filter(|it| !is_mapped(it)).ok_or_else(|| {
@@ -135,24 +130,9 @@ impl<'a> KeyValidator<'a> {
         Ok(networks)
     }
 
-    fn check_level(&self, field: &str) -> ApiResult<()> {
-        require_plans(&format!("an API key's `{field}`"), self.level)
-    }
-
     fn expires(&self, seconds: u64) -> Option<Wall> {
         (seconds > 0).then(|| self.now.plus(Duration::from_secs(seconds)))
     }
-}
-
-/// Refuses a feature that some member would ignore.
-pub(super) fn require_plans(feature: &str, level: u32) -> ApiResult<()> {
-    if level >= LEVEL_OF_PLANS {
-        return Ok(());
-    }
-    Err(ApiError::conflict(format!(
-        "feature level {LEVEL_OF_PLANS} is required for {feature}, but the cluster has level \
-         {level}; upgrade all members, and remove `cluster.max_feature_level`"
-    )))
 }
 
 /// Validates own quotas for the `personal` limits.

@@ -117,8 +117,8 @@ impl OperationBuilder<'_> {
                  `reservations_full`, `idempotency_full` or `no_room`: the node is at capacity \
                  for counters, reservations, idempotency keys (100,000) or request memory. \
                  `overloaded`, `no_leader` or `timed_out`: the cluster is unavailable. `removed`: \
-                 this node was removed from its cluster. `feature_level`: the cluster's feature \
-                 level is too low for the request. `unknown_date`: its clocks disagree on the date.",
+                 this node was removed from its cluster. `unknown_date`: its clocks disagree on the \
+                 date.",
             )
             .error(
                 401,

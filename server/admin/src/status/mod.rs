@@ -1,6 +1,5 @@
 //! Node status: `/v1/status` as JSON, `/stats` as lines of text.
 
-mod feature_level;
 mod listeners;
 mod nodes;
 
@@ -26,9 +25,6 @@ use crate::{upstreams, warnings};
 
 /// How far the counters' clock may be from the machine's without a warning.
 const CALENDAR_SHIFT_MAX: Duration = Duration::from_secs(60);
-
-/// Outdated agents that a status names.
-const AGENTS_SHOWN_MAX: usize = 20;
 
 /// The process that serves the API, and the sources of its status.
 pub(crate) struct LocalNode {
@@ -110,39 +106,21 @@ impl LocalNode {
 
     /// Problems between this node or agent and its cluster, or with a single node's disk.
     pub(crate) fn problems(&self) -> Vec<String> {
-        let outdated = self.outdated_agents().into_iter().chain(self.full_durable_counters());
-        let outdated = outdated.chain(self.shifted_calendar()).chain(self.wrong_clock());
-        let outdated = outdated.chain(self.decider.config().lag_messages());
+        let mut problems = Vec::new();
         if let Some(cluster) = &self.cluster {
-            let unsupported = (self.registry.level() < tollgate_raft::meta::LEVEL_OF_ADMISSIONS)
-                .then(|| feature_level::below_10(&self.decider.snapshot()));
-            return cluster
-                .view(false)
-                .troubles
-                .into_iter()
-                .chain(outdated)
-                .chain(self.idle_queue())
-                .chain(
-                    (self.registry.level() < tollgate_raft::meta::LEVEL_OF_CUSTOMERS)
-                        .then(|| feature_level::below_11(&self.decider.snapshot()))
-                        .flatten(),
-                )
-                .chain(
-                    (self.registry.level() < tollgate_raft::meta::LEVEL_OF_PLANS)
-                        .then(|| self.decider.snapshot())
-                        .into_iter()
-                        .flat_map(|it| {
-                            [feature_level::below_21(&it), feature_level::without_bans(&it)]
-                        })
-                        .flatten(),
-                )
-                .chain(unsupported.into_iter().flatten())
-                .collect();
+            problems.extend(cluster.view(false).troubles);
+        } else {
+            let fault = self.registry.disk_fault().or_else(|| self.decider.ledger().disk_fault());
+            if let Some(error) = fault {
+                problems.push(format!("this node cannot write to its data directory: {error}"));
+            }
+            problems.extend(nodes::problems(&self.decider));
         }
-        let describe = |error| format!("this node cannot write to its data directory: {error}");
-        let disk =
-            self.registry.disk_fault().or_else(|| self.decider.ledger().disk_fault()).map(describe);
-        disk.into_iter().chain(nodes::problems(&self.decider)).chain(outdated).collect()
+        problems.extend(self.full_durable_counters());
+        problems.extend(self.shifted_calendar());
+        problems.extend(self.wrong_clock());
+        problems.extend(self.decider.config().lag_messages());
+        problems
     }
 
     /// The counters' clock ignores steps of the machine's, which would move a bill's boundaries.
@@ -190,36 +168,6 @@ impl LocalNode {
             "requests that need a new durable counter fail; raise \
              `counter_store.max_durable_counters`, or run `tollgate counters purge`"
                 .to_owned()
-        })
-    }
-
-    /// Names a limit whose `wait` the cluster cannot apply yet.
-    fn idle_queue(&self) -> Option<String> {
-        let active = self.decider.snapshot();
-        let mut limits = active
-            .authorization
-            .named
-            .iter()
-            .filter(|_| self.registry.level() < tollgate_raft::meta::LEVEL_OF_BLOCKS);
-        let name = &limits.find(|limit| limit.books_hits())?.name;
-        Some(format!(
-            "limit `{name}` denies requests instead of queueing them, because `wait` needs feature \
-             level 9; upgrade all members, and remove `cluster.max_feature_level`"
-        ))
-    }
-
-    /// Names this node's agents that are too old for blocks. Edges of any age enforce them, because
-    /// nodes decide their requests.
-    fn outdated_agents(&self) -> Option<String> {
-        let agents = self.registry.outdated_agents();
-        let shown = agents.iter().take(AGENTS_SHOWN_MAX).map(String::as_str).collect::<Vec<_>>();
-        let more = if agents.len() > shown.len() { ", …" } else { "" };
-        (!agents.is_empty()).then(|| {
-            format!(
-                "agents of an older version cannot enforce the records of clients, and may lack blocks; \
-                 upgrade those at {}{more}",
-                shown.join(", ")
-            )
         })
     }
 

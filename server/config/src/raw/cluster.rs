@@ -90,7 +90,7 @@ pub(crate) struct RawCluster {
     /// Highest feature level that this node accepts. 0 accepts all levels that it supports.
     /// Default: 0.
     ///
-    /// See `docs/operations/upgrade.md`.
+    /// Any other value must be at least 21. See `docs/operations/upgrade.md`.
     pub(crate) max_feature_level: Integer<0, { LEVEL_MAX as u64 }>,
     /// Interval between a leader's heartbeats. Default: 30ms.
     ///
@@ -115,9 +115,8 @@ pub(crate) struct RawCluster {
     /// members, until it stays below 30% for 30s. The load is the CPU time of each worker, or the
     /// busy time of the Raft threads if that is more.
     ///
-    /// The groups also spread if no preferred member stores them all, and while an earlier version
-    /// is a member. Without this key, they spread if the first member is more than 10ms from a
-    /// majority.
+    /// The groups also spread if no preferred member stores them all. Without this key, they spread
+    /// if the first member is more than 10ms from a majority.
     pub(crate) preferred_leaders: Vec<String>,
 }
 

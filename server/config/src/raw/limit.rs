@@ -53,7 +53,7 @@ pub(crate) struct RawLimit {
     /// Length of the window; or `day`, `week`, `month` or `year` of the calendar; or `never` for
     /// credits. Needs `limit`. Default: none. Range: 1ms to 365d.
     ///
-    /// Calendar windows and credits need a data directory, and in a cluster feature level 11. See
+    /// Calendar windows and credits need a data directory. See
     /// `docs/concepts/billing.md` and `docs/concepts/limits.md#change-a-limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "WindowText"))]
@@ -75,29 +75,28 @@ pub(crate) struct RawLimit {
     /// Most unused hits that a counter takes into its next window: a number, or a percentage of its
     /// quota such as `100%`. Default: none.
     ///
-    /// It needs a calendar window or `metered`, and in a cluster feature level 21. See
-    /// `docs/concepts/billing.md#rollover`.
+    /// It needs a calendar window or `metered`. See `docs/concepts/billing.md#rollover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "PortionText"))]
     pub(crate) rollover: Option<PortionText>,
     /// When webhooks get `quota.threshold_reached`: at a percentage that is used, or at a number of
     /// hits that remain. Default: none. Range: at most {THRESHOLDS_MAX} entries.
     ///
-    /// They replace the default of 80%; 100% is always sent. A cluster needs feature level 21.
+    /// They replace the default of 80%; 100% is always sent.
     #[serde(default)]
     pub(crate) thresholds: Vec<PortionText>,
     /// Values of the second key of `by` that get their own durable counter, for each client and
     /// window. All others count as `(other)`. Default: none.
     ///
-    /// It lets a limit by `client` and a value of the request keep a history. A cluster needs
-    /// feature level 21. See `docs/concepts/billing.md#usage-by-model-or-end-user`.
+    /// It lets a limit by `client` and a value of the request keep a history. See
+    /// `docs/concepts/billing.md#usage-by-model-or-end-user`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) max_values: Option<Integer<1, 1_000>>,
     /// Requests allowed in flight at once, across the cluster. 0 denies every request. Default:
     /// none. Range: 0 to 4294967295.
     ///
-    /// A request holds its slot until its response, stream or WebSocket ends. A cluster needs
-    /// feature level 10. See `docs/concepts/limits.md#concurrency`.
+    /// A request holds its slot until its response, stream or WebSocket ends. See
+    /// `docs/concepts/limits.md#concurrency`.
     ///
     /// If only one side of a WebSocket closes, the edge closes both after 2s. If an HTTP/1 client
     /// sends bytes beyond its request and leaves, the edge notices only when the upstream sends
@@ -108,8 +107,8 @@ pub(crate) struct RawLimit {
     /// Lets rate-limit calls and commits record hits beyond the limit as debt. Default: false.
     ///
     /// Set it for costs that are reported afterwards, as with Envoy's `apply_on_stream_done`. These
-    /// calls need no credentials. A route's own settlement records debt without it. A cluster needs
-    /// feature level 10. See `docs/concepts/limits.md#debt`.
+    /// calls need no credentials. A route's own settlement records debt without it. See
+    /// `docs/concepts/limits.md#debt`.
     #[serde(default)]
     pub(crate) overdraft: bool,
     /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
@@ -159,7 +158,7 @@ pub(crate) struct RawLimit {
     /// limit. Default: `exact`.
     ///
     /// Leases need a window of at least 100ms. With `initial_state: exhausted`, only a fixed window
-    /// can be leased. A cluster grants leases from feature level 6.
+    /// can be leased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawMode"))]
     pub(crate) mode: Option<RawMode>,
@@ -186,7 +185,7 @@ pub(crate) struct RawLimit {
     /// denying it. Default: none.
     ///
     /// For a token bucket, the edge, Envoy and callers of the decision API that set `max_wait`
-    /// queue. It needs `mode: exact`, and in a cluster feature level 9. See
+    /// queue. It needs `mode: exact`. See
     /// `docs/concepts/limits.md#queue-requests`. A concurrency limit queues the requests of routes,
     /// for at most 30s. See `docs/concepts/limits.md#wait-for-a-slot`.
     ///
@@ -362,8 +361,7 @@ pub(crate) struct RawPenalty {
     /// Shortest time for which a counter is banned once it exceeds the limit. Default: none. Range:
     /// 1s to 365d.
     ///
-    /// A ban has whole seconds. It needs `mode: exact`, and in a cluster feature level 21. See
-    /// `docs/concepts/limits.md#bans`.
+    /// A ban has whole seconds. It needs `mode: exact`. See `docs/concepts/limits.md#bans`.
     ///
     /// A request whose cost or estimate exceeds the remaining hits starts a ban. If a cost from the
     /// response uses up the limit, the next request starts it; a cost beyond the limit starts it at

@@ -19,7 +19,7 @@ pub(crate) struct RawLimitUse {
     /// Name of a second limit with the same `by`, which takes the hits that this one has no room
     /// for. Default: none.
     ///
-    /// A cluster needs feature level 21. See `docs/concepts/billing.md#beyond-the-allowance`.
+    /// See `docs/concepts/billing.md#beyond-the-allowance`.
     #[serde(default, rename = "else")]
     pub(crate) otherwise: String,
     /// Sources for keys of the limit's `by`, such as `{account: "body:/username"}`. Default: none.

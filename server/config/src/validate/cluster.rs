@@ -6,7 +6,7 @@ use std::path::Path;
 
 use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, Tls};
 use tollgate_raft::durable::Durability;
-use tollgate_raft::meta::{MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
+use tollgate_raft::meta::{LEVEL_FLOOR, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
 use tollgate_raft::network::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
 
@@ -28,8 +28,7 @@ pub(super) fn validate(
     let section = root.key("cluster");
     let groups = raw.groups.map(|groups| section.key("groups").integer(groups) as u32);
     let layout = layout(&section, raw);
-    let level = &section.key("max_feature_level");
-    level.integer(raw.max_feature_level);
+    check_level(&section.key("max_feature_level"), raw);
     let timers = timers(&section, raw);
     let preferred_leaders = preferred_leaders(&section, raw);
     let members = members(&section.key("members"), &raw.members, raw.replicas.is_some());
@@ -369,6 +368,22 @@ fn peer_secret(field: &Field<'_>, text: &str, base_dir: &Path) -> Option<PeerSec
             field.error_with_help(message, Some(help));
             None
         }
+    }
+}
+
+/// Refuses a feature level at which this version cannot write.
+fn check_level(field: &Field<'_>, raw: &raw::RawCluster) {
+    field.integer(raw.max_feature_level);
+    if let Some(level) = level_max(raw)
+        && level < LEVEL_FLOOR
+    {
+        field.reject(
+            format!(
+                "`max_feature_level` is {level}, but this version needs at least {LEVEL_FLOOR}"
+            ),
+            "remove the setting; if members with a lower level are running, stop them all first, \
+             or raise their level with version 0.1.4",
+        );
     }
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tollgate_auth::Aliases;
 use tollgate_core::limit::{Mode, Quota, Rules};
-use tollgate_raft::meta::LEVEL_OF_PLANS;
 
 use super::{Field, Inputs, long_term, plans};
 use crate::named_limits::{self, LimitOptions};
@@ -42,7 +41,7 @@ pub(super) fn validate(
             continue;
         };
         let (quota, calendar) = long_term::validate(&field, name, raw, quota, inputs);
-        let (quota, thresholds) = plans::validate(&field, raw, limit, quota);
+        let (quota, thresholds) = plans::validate(&field, limit, quota);
         let options = LimitOptions {
             thresholds,
             calendar,
@@ -58,7 +57,7 @@ pub(super) fn validate(
             field.key("overdraft").reject(LEASED_OVERDRAFT, "remove `mode` or `overdraft`");
         }
         if quota.bans() {
-            check_ban(&field, limit, raw);
+            check_ban(&field, limit);
         }
         if let Some(message) = options.mode.conflict(&quota) {
             field.key("mode").error(message);
@@ -76,17 +75,12 @@ pub(super) fn validate(
 }
 
 /// Refuses the settings under which a limit cannot ban.
-fn check_ban(field: &Field<'_>, raw: &RawLimit, config: &RawConfig) {
+fn check_ban(field: &Field<'_>, raw: &RawLimit) {
     if raw.wait.is_some() {
         field.key("wait").reject(
             "`penalty.min` and `wait` cannot be used together, because a full queue would ban clients",
             "remove `wait`, or move the ban to a second limit and list both on the route",
         );
-    }
-    let level = config.cluster.max_feature_level.unchecked;
-    if (1..LEVEL_OF_PLANS.into()).contains(&level) && !config.cluster.members.is_empty() {
-        let message = format!("`penalty.min` needs feature level {LEVEL_OF_PLANS}");
-        field.key("penalty").key("min").reject(message, "remove `cluster.max_feature_level`");
     }
 }
 

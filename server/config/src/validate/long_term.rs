@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use tollgate_auth::LimitAttribute;
 use tollgate_core::limit::{Algorithm, Alignment, Calendar, Quota, Storage, Unit};
-use tollgate_raft::meta::{LEVEL_OF_BOOKS, LEVEL_OF_CUSTOMERS, LEVEL_OF_EXACT_REFUNDS};
 
 use super::{Field, Inputs};
 use crate::calendar::ZonedCalendar;
@@ -53,12 +52,7 @@ pub(super) fn validate(
     require_storage(field, config, inputs);
     let mut events = config.webhooks.values().flat_map(|webhook| webhook.events());
     let notifies = events.any(|event| *event != WebhookEvent::RolloutEnded);
-    // A single node's ledger knows no feature level, and an earlier version must open its journal.
-    let allows =
-        |level: u32| !(1..level.into()).contains(&config.cluster.max_feature_level.unchecked);
-    let (keeps_books, has_exact_refunds) = (allows(LEVEL_OF_BOOKS), allows(LEVEL_OF_EXACT_REFUNDS));
-    let quota = Quota { keeps_books, has_exact_refunds, ..quota };
-    (Quota { storage: Storage::Durable, notifies, keeps_old_days: true, ..quota }, calendar)
+    (Quota { storage: Storage::Durable, notifies, ..quota }, calendar)
 }
 
 /// Warns if `ratelimit.calendar_month` counts in memory alone.
@@ -204,11 +198,6 @@ fn chosen_key<'a>(name: &str, config: &'a RawConfig, raw: &'a RawLimit) -> Optio
 }
 
 fn require_storage(field: &Field<'_>, config: &RawConfig, inputs: &mut Inputs) {
-    let level = config.cluster.max_feature_level.unchecked;
-    if (1..LEVEL_OF_CUSTOMERS.into()).contains(&level) && !config.cluster.members.is_empty() {
-        let message = format!("limit `{}` needs feature level {LEVEL_OF_CUSTOMERS}", field.name());
-        field.reject(message, "remove `cluster.max_feature_level`");
-    }
     let Some((section, help)) = missing_storage(config) else { return };
     let message = format!("a restart would erase the counters of limit `{}`", field.name());
     if config.is_for_other_processes() {

@@ -1,16 +1,14 @@
 //! Validates the keys that only durable counters can have: `rollover`, `thresholds` and `max_values`.
 
 use tollgate_core::limit::{Portion, Quota, Thresholds};
-use tollgate_raft::meta::LEVEL_OF_PLANS;
 
 use super::Field;
 use crate::raw::lengths::THRESHOLDS_MAX;
-use crate::raw::{RawConfig, RawLimit, RawMode, RawOnUnavailable};
+use crate::raw::{RawLimit, RawMode, RawOnUnavailable};
 
 /// The quota with these settings, and the limit's own thresholds.
 pub(super) fn validate(
     field: &Field<'_>,
-    config: &RawConfig,
     raw: &RawLimit,
     quota: Quota,
 ) -> (Quota, Option<Thresholds>) {
@@ -20,7 +18,6 @@ pub(super) fn validate(
         ("max_values", raw.max_values.is_some()),
     ];
     for (key, _) in keys.into_iter().filter(|(_, is_set)| *is_set) {
-        require_level(&field.key(key), config);
         require_durable(&field.key(key), raw, &quota);
     }
     if !quota.is_durable() {
@@ -40,15 +37,6 @@ pub(super) fn validate(
     }
     let (rollover, values_max) = (raw.rollover.map(|it| it.0), values_max as u16);
     (Quota { rollover, values_max, ..quota }, thresholds(&field.key("thresholds"), raw, &quota))
-}
-
-/// Refuses a key if the file keeps the feature level below it. An earlier version would drop its
-/// data from a single node's journal too.
-pub(super) fn require_level(field: &Field<'_>, config: &RawConfig) {
-    if (1..LEVEL_OF_PLANS.into()).contains(&config.cluster.max_feature_level.unchecked) {
-        let message = format!("`{}` needs feature level {LEVEL_OF_PLANS}", field.name());
-        field.reject(message, "upgrade all members, and remove `cluster.max_feature_level`");
-    }
 }
 
 fn require_durable(field: &Field<'_>, raw: &RawLimit, quota: &Quota) {

@@ -13,7 +13,6 @@ use tollgate_admin_api::tokens::is_valid_name;
 use tollgate_auth::ApiKeyStore as _;
 use tollgate_core::time_range::TimeRange;
 use tollgate_proto::records::AdminToken;
-use tollgate_raft::meta::LEVEL_OF_RECORDS;
 use tollgate_raft::node::WriteError;
 
 use super::token::Digest;
@@ -76,13 +75,6 @@ impl ClusterTokens {
     /// Whether the records survive a restart of all nodes.
     pub(super) fn is_durable(&self) -> bool {
         self.registry.is_durable()
-    }
-
-    /// Whether a version that revokes by deleting from the file can still run here; `None` until
-    /// the feature level is known.
-    pub(super) fn may_roll_back_to_file(&self) -> Option<bool> {
-        let level = self.registry.store.get()?.level();
-        (level > 0).then_some(level <= LEVEL_OF_RECORDS)
     }
 
     pub(super) fn time_range(&self) -> Option<TimeRange> {

@@ -174,17 +174,16 @@ fn unreadable_record_grants_nothing() {
 }
 
 #[tokio::test]
-async fn deleting_from_the_file_revokes_only_at_level_3() {
-    for (level, is_revoked) in [(3, true), (4, false)] {
+async fn deleting_from_the_file_revokes_only_known_tokens() {
+    for is_known in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a");
-        let clock: Arc<dyn Clock> = Arc::new(tollgate_runtime::clock::SystemClock::start());
-        let registry = Arc::new(Registry::new(Arc::clone(&clock), true));
-        let node = crate::SingleNode::start(None, Some(level), &registry, &clock).unwrap();
+        let known = dir.path().join("a.known");
+        let registry = Registry::in_memory(Arc::new(tollgate_core::time::ManualClock::default()));
         let before = member(dir.path(), "a", &registry);
         before.create(&token_spec("kept", None), NOW).unwrap();
         let without = std::fs::read(&file).unwrap();
-        let (token, _) = before.create(&token_spec("deleted", None), NOW).unwrap();
+        let (token, record) = before.create(&token_spec("deleted", None), NOW).unwrap();
         before.publish(NOW).await.unwrap();
         // A lost file revokes nothing.
         std::fs::remove_file(&file).unwrap();
@@ -192,12 +191,15 @@ async fn deleting_from_the_file_revokes_only_at_level_3() {
         assert_eq!(before.list(NOW).len(), 2);
 
         std::fs::write(&file, without).unwrap();
+        if is_known {
+            std::fs::write(&known, format!(r#"{{"{}": null}}"#, record.id)).unwrap();
+        }
         let after = member(dir.path(), "a", &registry);
-        assert_eq!(after.find(token.reveal().as_bytes(), NOW).is_err(), is_revoked);
+        assert_eq!(after.find(token.reveal().as_bytes(), NOW).is_err(), is_known);
         after.sync(NOW).unwrap();
         after.publish(NOW).await.unwrap();
+        assert!(!known.exists());
         let other = member(dir.path(), "b", &registry);
-        assert_eq!(other.list(NOW).len(), if is_revoked { 1 } else { 2 });
-        node.shutdown();
+        assert_eq!(other.list(NOW).len(), if is_known { 1 } else { 2 });
     }
 }

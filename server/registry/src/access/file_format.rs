@@ -1,7 +1,6 @@
 //! The JSON formats of the tokens file and the revocations file.
 //!
-//! They are separate because an earlier version refuses a file of tokens with anything new in it,
-//! and would drop what it does not know.
+//! They are separate, so that a restored copy of the tokens file brings no revoked token back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,13 +51,7 @@ pub(super) fn encode_tokens(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
     serde_json::to_vec_pretty(&Tokens { version: VERSION, tokens })
 }
 
-/// The text of the file that lists the tokens' IDs and expiries.
-pub(super) fn encode_known(set: &TokenSet) -> serde_json::Result<Vec<u8>> {
-    let known = set.tokens.values().map(|record| (&*record.id, record.expires));
-    serde_json::to_vec_pretty(&BTreeMap::from_iter(known))
-}
-
-/// Reads that file.
+/// Reads a `.known` file, which lists tokens' IDs and expiries.
 pub(super) fn read_known(bytes: &[u8]) -> Result<BTreeMap<Arc<str>, Option<u64>>, String> {
     check_ids(parse(bytes)?, "the file")
 }

@@ -240,11 +240,10 @@ impl TokenStore {
         self.refresh(now).map(drop)
     }
 
-    /// Writes what the cluster's records lack. Until all members support them, each has its file.
+    /// Writes what the cluster's records lack.
     pub(super) async fn publish(&self, now: u64) -> Result<(), WriteError> {
         let Some(shared) = &self.shared else { return Ok(()) };
         match shared.publish(&self.local.load_full(), now).await {
-            Err(WriteError::LevelTooLow) => Ok(()),
             // The file has the change, and nobody waits for the record.
             Err(_) if shared.is_single && self.file.is_some() => Ok(()),
             result => result,
@@ -288,15 +287,13 @@ impl TokenStore {
             let deleted = file.deleted()?;
             set.merge(&deleted, now);
             set = file.merge(&set, now)?;
+            file.forget_known();
             for id in deleted.revoked.keys() {
                 log!(events::TOKEN_DELETED_FROM_FILE, %id, "revoked an admin token that was deleted from `tokens_file`");
             }
         }
         let all = Arc::new(set);
         self.local.store(Arc::clone(&all));
-        if let Some(file) = &self.file {
-            file.track(self.shared.as_ref().and_then(ClusterTokens::may_roll_back_to_file))?;
-        }
         Ok(all)
     }
 }

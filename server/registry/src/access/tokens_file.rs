@@ -7,7 +7,7 @@
 //! others added.
 
 use std::fs::{self, File, TryLockError};
-use std::io::ErrorKind::{NotFound, PermissionDenied, ReadOnlyFilesystem};
+use std::io::ErrorKind::NotFound;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -34,8 +34,8 @@ const FILE_BYTES_MAX: usize = TOKEN_SET_MAX * RECORD_BYTES_MAX;
 /// The suffix of the revocations file.
 const REVOKED_SUFFIX: &str = ".revoked";
 
-/// The suffixes of the files of `billing` tokens, and of those with the permission `authorize`. An
-/// earlier version would refuse to start if a file that it reads had such a token.
+/// The suffixes of the files of `billing` tokens, and of those with the permission `authorize`. Releases
+/// have stored them apart.
 const BILLING_SUFFIX: &str = ".billing";
 const AUTHORIZE_SUFFIX: &str = ".authorize";
 
@@ -109,7 +109,7 @@ impl TokensFile {
         let all = merged(&stored);
         if !target.exists() {
             // The new file may lack tokens that nobody has deleted.
-            drop(fs::remove_file(with_suffix(&target, KNOWN_SUFFIX)));
+            self.forget_known();
         }
         // After a crash or failure between the writes, the token is gone here and returns from any
         // other copy; the revocation was never acknowledged.
@@ -129,8 +129,8 @@ impl TokensFile {
         Ok(all)
     }
 
-    /// Tombstones for the tracked tokens that the file has lost. Versions up to feature level 3
-    /// revoke by deleting, and the records would bring such a token back after a rollback.
+    /// Tombstones for the tokens that a `.known` file lists and the tokens file has lost. Up to
+    /// feature level 3, deleting a token revoked it, and the records would bring it back.
     pub(super) fn deleted(&self) -> Result<TokenSet, TokensFileError> {
         let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
         let mut deleted = TokenSet::default();
@@ -143,34 +143,11 @@ impl TokensFile {
         Ok(deleted)
     }
 
-    /// Starts, ends or (with `None`) continues to track the file's tokens. Merge
-    /// [`Self::deleted`] first.
-    pub(super) fn track(&self, is_needed: Option<bool>) -> Result<(), TokensFileError> {
-        let target = self.resolve().map_err(|error| file_error(&self.path, unreadable(&error)))?;
-        let path = with_suffix(&target, KNOWN_SUFFIX);
-        let known = read(&path, file_format::read_known)?;
-        let set = if is_needed.unwrap_or(known.is_some()) {
-            tokens_of_file(&self.read()?, "")
-        } else {
-            TokenSet::default()
-        };
-        if known.unwrap_or_default().keys().eq(set.tokens.keys()) {
-            return Ok(());
-        }
-        let written = lock(&with_suffix(&target, LOCK_SUFFIX)).and_then(|_lock| {
-            if set.tokens.is_empty() {
-                return fs::remove_file(&path);
-            }
-            replace_atomically(&path, &file_format::encode_known(&set)?)
-        });
-        match written {
-            // No version can revoke in a directory that it cannot write.
-            Err(error)
-                if !matches!(error.kind(), NotFound | PermissionDenied | ReadOnlyFilesystem) =>
-            {
-                Err(file_error(&path, format!("cannot write the file: {error}")))
-            }
-            _ => Ok(()),
+    /// Removes the `.known` file. Merge [`Self::deleted`] first.
+    pub(super) fn forget_known(&self) {
+        // If it stays, the next merge only finds the same tokens deleted.
+        if let Ok(target) = self.resolve() {
+            drop(fs::remove_file(with_suffix(&target, KNOWN_SUFFIX)));
         }
     }
 

@@ -1,14 +1,10 @@
-//! Copies blocks from a node to its agents, and notes the agents that are too old for them.
+//! Copies blocks from a node to its agents.
 //!
 //! An agent needs every block, because asking for each new client address would put the network
 //! back on its path. It compares digests, so it needs no history of changes and can switch nodes.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use parking_lot::Mutex;
-use tollgate_core::time::Monotonic;
 use tollgate_proto::agent::{BlockPartition, ReadBlocksRequest, ReadBlocksResponse};
 
 use super::table::Blocks;
@@ -16,12 +12,6 @@ use super::{Block, BlockTable};
 
 /// A response ends after the partition that exceeds this size, well within a gRPC message.
 const RESPONSE_BYTES_MAX: usize = 512 << 10;
-
-/// Outdated agents that a node remembers.
-const AGENTS_MAX: usize = 1_000;
-
-/// An agent polls several times a second, so one that is silent for this long is gone.
-const SEEN_FOR: Duration = Duration::from_secs(10);
 
 impl BlockTable {
     /// Equal on two processes if they have the same blocks.
@@ -81,26 +71,4 @@ impl BlockTable {
 fn encode_partition(blocks: &Blocks, index: u8) -> BlockPartition {
     let encode = |(_, block): (_, &Block)| Block { reason: "".into(), ..block.clone() }.encode();
     BlockPartition { index: index.into(), blocks: blocks.partition(index).map(encode).collect() }
-}
-
-/// The agents of this node that cannot enforce blocks, by address, with the time of their last call.
-#[derive(Default)]
-pub(crate) struct OutdatedAgents(Mutex<BTreeMap<String, Monotonic>>);
-
-impl OutdatedAgents {
-    pub(crate) fn note(&self, address: String, now: Monotonic) {
-        let mut agents = self.0.lock();
-        if agents.len() >= AGENTS_MAX {
-            agents.retain(|_, seen| now.since(*seen) < SEEN_FOR);
-        }
-        if agents.len() < AGENTS_MAX || agents.contains_key(&address) {
-            agents.insert(address, now);
-        }
-    }
-
-    pub(crate) fn list(&self, now: Monotonic) -> Vec<String> {
-        let agents = self.0.lock();
-        let recent = agents.iter().filter(|(_, seen)| now.since(**seen) < SEEN_FOR);
-        recent.map(|(address, _)| address.clone()).collect()
-    }
 }

@@ -20,7 +20,6 @@ use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
 use tollgate_proto::records::block::Target as WireTarget;
 
-pub(crate) use self::agents::OutdatedAgents;
 pub use self::table::BlockTable;
 use crate::ProviderScope;
 use crate::codec::{Codec, from_seconds, seconds};

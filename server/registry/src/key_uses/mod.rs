@@ -15,14 +15,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use prost::Message as _;
 use tollgate_auth::Minute;
 use tollgate_core::time::Wall;
 use tollgate_proto::agent::{RECORDS_MAX, ReportKeyUsesRequest};
 use tollgate_proto::records as message;
-use tollgate_raft::meta::{LEVEL_OF_PLANS, RecordWrite, Records, VALUE_BYTES_MAX};
+use tollgate_raft::meta::{RecordWrite, Records, VALUE_BYTES_MAX};
 
 use self::recent::{RecentUses, SHARDS, page_of};
 pub use self::report::{KeyUse, KeyUses};
@@ -49,8 +49,6 @@ pub(crate) struct UseRecorder {
     /// The shard at which the next batch begins, so that each gets its turn.
     next_shard: AtomicUsize,
     started: OnceLock<Wall>,
-    /// Whether an agent that reports no uses has called since the last save.
-    has_older_agent: AtomicBool,
 }
 
 /// The writes of one log entry, and the uses that they save.
@@ -61,33 +59,22 @@ struct Batch {
     shards: usize,
 }
 
-impl UseRecorder {
-    pub(crate) fn note_agent(&self, level: u32) {
-        if level < LEVEL_OF_PLANS {
-            self.has_older_agent.store(true, Ordering::Relaxed);
-        }
-    }
-}
-
 impl Registry {
     /// Saves some of the uses that this node knows, in at most one log entry. Returns whether that
     /// succeeded and more are waiting. Uses that it cannot save wait for the next call.
     pub async fn save_key_uses(&self, now: Wall) -> bool {
         let recorder = &self.key_uses;
         let Some(started) = self.start_recording(now) else { return false };
-        let has_older_agent = recorder.has_older_agent.swap(false, Ordering::Relaxed);
-        // Any key may be in use at such an agent.
-        let gap_end = has_older_agent.then(|| Minute::of(now).end());
         for _ in 0..ATTEMPTS {
             let has_work = recorder.recent.has_unsaved()
-                || self.start_write(&self.records(), started, gap_end).is_some();
+                || self.start_write(&self.records(), started).is_some();
             // A node that lags would take a new key for a deleted one.
             if has_work && !self.catch_up().await {
                 break;
             }
             let records = self.records();
             let Batch { mut writes, uses, shards } = self.next_batch(&records, Minute::of(now));
-            writes.extend(self.start_write(&records, started, gap_end));
+            writes.extend(self.start_write(&records, started));
             drop(records);
             let written = if writes.is_empty() { Ok(true) } else { self.try_write(writes).await };
             match written {
@@ -100,7 +87,6 @@ impl Registry {
                 Err(_) => break,
             }
         }
-        recorder.has_older_agent.fetch_or(has_older_agent, Ordering::Relaxed);
         false
     }
 
@@ -135,11 +121,11 @@ impl Registry {
         true
     }
 
-    /// When this node first saw that all members record uses; `None` if they do not.
+    /// When this node began to record uses; `None` if it has no records of its own.
     pub(crate) fn start_recording(&self, now: Wall) -> Option<Wall> {
         // In whole seconds, like a key's creation.
         let start = || *self.key_uses.started.get_or_init(|| from_seconds(seconds(now)));
-        (self.has_store() && self.level() >= LEVEL_OF_PLANS).then(start)
+        self.has_store().then(start)
     }
 
     fn next_batch(&self, records: &Records, now: Minute) -> Batch {
@@ -163,19 +149,13 @@ impl Registry {
     }
 
     /// The write that notes from when the uses are complete: this node's start, unless another has
-    /// noted its own, or the end of a later gap. Without keys, nothing is written.
-    fn start_write(
-        &self,
-        records: &Records,
-        started: Wall,
-        gap_end: Option<Wall>,
-    ) -> Option<RecordWrite> {
-        let stored = KEY_USES_START.read(records, &[]);
-        let revision = stored.as_ref().map_or(0, |row| row.record.revision());
-        let stored = stored.map(|row| from_seconds(row.value.since));
-        let since = stored.or(Some(started)).max(gap_end).filter(|since| Some(*since) != stored)?;
-        let start = message::KeyUsesStart { since: seconds(since) };
-        (self.key_count() > 0).then(|| KEY_USES_START.compare_and_swap(&[], revision, Some(&start)))
+    /// noted its own. Without keys, nothing is written.
+    fn start_write(&self, records: &Records, started: Wall) -> Option<RecordWrite> {
+        if self.key_count() == 0 || KEY_USES_START.read(records, &[]).is_some() {
+            return None;
+        }
+        let start = message::KeyUsesStart { since: seconds(started) };
+        Some(KEY_USES_START.compare_and_swap(&[], 0, Some(&start)))
     }
 }
 

@@ -39,7 +39,7 @@ impl Registry {
 }
 
 impl KeyUses<'_> {
-    /// The time from which every use is recorded. An older agent keeps it in the future.
+    /// The time from which every use is recorded.
     pub const fn since(&self) -> Option<Wall> {
         self.since
     }

@@ -138,14 +138,6 @@ fn unrecorded_time_is_not_unused() {
     registry.note_use("old", used);
     assert!(!is_unused(used.start().plus(DAY)));
     assert!(is_unused(used.end().plus(DAY)));
-
-    let later = upgraded.plus(10 * DAY);
-    for (level, is_known) in [(LEVEL_OF_PLANS, true), (LEVEL_OF_PLANS - 1, false)] {
-        registry.note_agent(level, String::new);
-        save(&registry, later);
-        assert_eq!(is_unused(later), is_known);
-    }
-    assert!(is_unused(later.plus(DAY + MINUTE)));
 }
 
 #[test]

@@ -105,7 +105,7 @@ impl RecordFollower {
                     "set `agent.token` to a token with the permission `agent`"
                 }
                 Code::DataLoss => "requests on routes are rejected meanwhile",
-                Code::Unimplemented => "upgrade the nodes to a version that supports agents",
+                Code::Unimplemented => Node::TOO_OLD,
                 _ => "limits follow `on_unavailable` once the agent's leases expire",
             };
             nodes.set_problem(Some(format!(
@@ -161,7 +161,6 @@ impl RecordFollower {
         }
         let age = checked_age(&status, node)?;
         self.follow_time(nodes, &status, sent_at);
-        nodes.set_refunds_once(status.refunds_once.unwrap_or_else(|| !node.ignores_tags()));
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
             let request = ReadRecordsRequest::new(records.to_vec());
@@ -194,7 +193,7 @@ impl RecordFollower {
     }
 
     fn follow_time(&self, nodes: &NodeClient, status: &ReadRecordsResponse, sent_at: Monotonic) {
-        let Some(time) = &status.time else { return nodes.time.use_own_clock() };
+        let Some(time) = &status.time else { return };
         let clock = self.decider.clock();
         let now = clock.monotonic();
         // The node read its clock at some point of the call.

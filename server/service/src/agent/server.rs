@@ -10,7 +10,6 @@ use prost::Message as _;
 use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::limit::NAMED_DOMAIN;
-use tollgate_listen::call_peer;
 use tollgate_nodes::{StreamCall, tag_codec};
 use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
@@ -20,9 +19,9 @@ use tollgate_proto::agent::{
     RenewResult, ReportKeyUsesRequest, ReportKeyUsesResponse,
 };
 use tollgate_proto::v1::RENEWALS_MAX;
+use tollgate_raft::meta::LEVEL_FLOOR;
 use tollgate_registry::Registry;
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
-use tollgate_runtime::stream::Peer;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -159,11 +158,12 @@ async fn decide(
             // Boxed, so that the future of a plain decision stays small.
             Box::pin(decider.admit(active, &request, hold, options)).await?
         };
-        // Earlier agents refund only queued requests, and do not ask.
-        let wants_receipt = message.wants_receipt
-            || is_route && message.max_wait > 0 && !checked.decision.delay().is_zero();
-        let receipt =
-            wants_receipt.then(|| decider.issue_receipt(&mut checked, hold.descriptors, bill));
+        // A caller that waits can give up meanwhile, even if it reports no other end.
+        let is_queued = is_route && message.max_wait > 0 && !checked.decision.delay().is_zero();
+        let mut receipt = None;
+        if message.wants_receipt || is_queued {
+            receipt = decider.issue_receipt(&mut checked, hold.descriptors, bill);
+        }
         // Only a stream numbers its requests.
         let first = checked.plan.operations.first().filter(|_| message.id != 0);
         Ok(DecideResponse {
@@ -171,7 +171,7 @@ async fn decide(
             hold: id.map(Into::into),
             lacks_slots: checked.shortage.is_some(),
             is_replay: checked.shortage == Some(Shortage::Replayed),
-            receipt: receipt.and_then(|it| decider.seal(it?)).map(Into::into),
+            receipt: receipt.and_then(|it| decider.seal(it)).map(Into::into),
             ..DecideResponse::new(&checked.decision, checked.now)
         })
     });
@@ -304,16 +304,14 @@ impl AgentService {
         if request.get_ref().records.len() > RECORDS_MAX {
             return Err(malformed());
         }
-        let address = match call_peer::current() {
-            Some(Peer::Address(address)) => Some(address.ip().to_canonical()),
-            _ => None,
-        };
-        self.registry.note_agent(request.get_ref().feature_level, || {
-            address.map_or_else(|| "Unix socket".to_owned(), |address| address.to_string())
-        });
+        if request.get_ref().feature_level < LEVEL_FLOOR {
+            // It would let callers pass whom blocks, clients' records or keys' networks refuse.
+            return Err(Status::failed_precondition(
+                "this agent is too old for its nodes; upgrade it to Tollgate 0.1.4 or later",
+            ));
+        }
         let decider = &self.decisions.api().shared.decider;
-        let agents =
-            decider.agents.count(request.get_ref().agent, address, decider.clock().monotonic());
+        let agents = decider.agents.count(request.get_ref().agent, decider.clock().monotonic());
         if self.registry.is_fenced() {
             return Err(Status::data_loss("the node is fenced; run `tollgate status` there"));
         }
@@ -331,7 +329,7 @@ impl AgentService {
             time,
             agents,
             voters,
-            refunds_once: Some(decider.refunds_once()),
+            refunds_once: Some(true),
             ..records
         }))
     }

@@ -127,10 +127,7 @@ impl<'a> RequestLimits<'a> {
             (None, _) => self.charge(limits, limits.limits, result).await,
             (Some(it), _) => out_of_line(|| self.charge_previous(it, limits, result)).await,
         }
-        // A missing feature level is no outage, and would switch the limits off for good.
-        if matches!(result.denied, Some(LimitDenial::Unavailable(error)) if error != DecideError::FeatureLevel)
-            && allowed.fails_open()
-        {
+        if matches!(result.denied, Some(LimitDenial::Unavailable(_))) && allowed.fails_open() {
             *result = LimitResult { is_degraded: true, ..LimitResult::default() };
         }
         if let Some(place) = result.place.take() {
@@ -241,7 +238,7 @@ impl<'a> RequestLimits<'a> {
         if may_wait {
             result.delay = result.delay.max(checked.decision.delay());
         }
-        // Earlier edges refund only queued requests, and do not ask.
+        // A caller that waits can give up meanwhile, even if it reports no other end.
         if wants_receipt || may_wait && !result.delay.is_zero() {
             result.receipt = self.receipt(&mut checked, matched.held);
         }

@@ -24,6 +24,8 @@ pub(super) enum RouteVersion {
     Previous(Arc<PreviousConfig>),
     /// None: the edge's is not known here.
     Unknown,
+    /// None: the edge is too old to name its version, to have requests rechecked, or to number them.
+    EdgeTooOld,
 }
 
 impl RouteVersion {
@@ -31,21 +33,24 @@ impl RouteVersion {
     pub(super) fn config<'a>(&'a self, newest: &'a ActiveConfig) -> &'a ActiveConfig {
         match self {
             Self::Previous(previous) => &previous.config,
-            Self::Newest | Self::Unknown => newest,
+            Self::Newest | Self::Unknown | Self::EdgeTooOld => newest,
         }
     }
 
     pub(super) fn previous(&self) -> Option<&Authorization> {
         match self {
             Self::Previous(previous) => Some(&previous.replaced.routes),
-            Self::Newest | Self::Unknown => None,
+            Self::Newest | Self::Unknown | Self::EdgeTooOld => None,
         }
     }
 
-    /// The denial for an unknown version.
+    /// The denial if no version can evaluate the request.
     pub(super) fn denial(&self) -> Option<Denial> {
-        let is_refused = matches!(self, Self::Unknown);
-        is_refused.then(|| Denial::new(reasons::ROUTE_MISMATCH))
+        match self {
+            Self::Newest | Self::Previous(_) => None,
+            Self::Unknown => Some(Denial::new(reasons::ROUTE_MISMATCH)),
+            Self::EdgeTooOld => Some(Denial::new(reasons::EDGE_TOO_OLD)),
+        }
     }
 }
 
@@ -61,6 +66,11 @@ impl AuthzService {
             return RouteVersion::Newest;
         };
         let store = self.decider.config();
+        let Some(id) = value(ROUTES_VERSION_KEY).and_then(|id| id.parse::<u64>().ok()) else {
+            let edge = value(EDGE_KEY).unwrap_or_default();
+            store.lag.report(Lag::EdgeTooOld, edge, self.decider.clock().monotonic());
+            return RouteVersion::EdgeTooOld;
+        };
         store.set_followed();
         let newest = &active.authorization;
         let is_refused = !newest.uses_latest();
@@ -73,11 +83,7 @@ impl AuthzService {
                     || digest == routes.version.routes.get(route).map(|it| it.basic))
         };
         let is_current = is_in(newest);
-        let id = value(ROUTES_VERSION_KEY).and_then(|id| id.parse::<u64>().ok());
-        if id.is_none() {
-            store.history.note_unversioned_caller();
-        }
-        let other_id = id.filter(|id| is_refused && *id != newest.version.id);
+        let other_id = (is_refused && id != newest.version.id).then_some(id);
         if is_current && other_id.is_none() {
             return RouteVersion::Newest;
         }
@@ -90,10 +96,6 @@ impl AuthzService {
             return RouteVersion::Newest;
         }
         if let Some(previous) = whole.or_else(|| store.history.claim(now, has_route)) {
-            // An edge that sends its version also reports by itself.
-            if id.is_none() {
-                store.lag.report(Lag::EdgeBehind, edge, now);
-            }
             return RouteVersion::Previous(previous);
         }
         let action = if is_refused {

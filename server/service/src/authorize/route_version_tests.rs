@@ -54,7 +54,8 @@ impl Node {
     /// The answer to an edge that has this file.
     fn edge_check(&self, file: &str) -> (u16, &'static str) {
         let hash = hash(file);
-        let context = vec![(ROUTE_KEY, "r"), (ROUTE_HASH_KEY, &*hash), (EDGE_KEY, "pod")];
+        let context =
+            vec![(ROUTE_KEY, "r"), (ROUTE_HASH_KEY, &*hash), OTHER_VERSION, (EDGE_KEY, "pod")];
         self.check(&AuthRequest { context, ..any() })
     }
 
@@ -84,6 +85,9 @@ fn any() -> AuthRequest<'static> {
     AuthRequest { method: "GET", host: "a", target: "/", ..AuthRequest::default() }
 }
 
+/// The version of an edge whose other routes differ from the node's.
+const OTHER_VERSION: (&str, &str) = (ROUTES_VERSION_KEY, "1");
+
 const USE_LATEST: &str = "authorization: {on_route_mismatch: use_latest}";
 const DENY: &str = "routes: [{id: r, auth: deny}]";
 const OPEN: &str = "routes: [{id: r, auth: none}]";
@@ -105,16 +109,25 @@ fn edge_route_version_is_used() {
 }
 
 #[test]
+fn edge_without_a_version_is_refused() {
+    for file in [OPEN.to_owned(), format!("{OPEN}\n{USE_LATEST}")] {
+        let node = Node::new(&file);
+        let hash = hash(&file);
+        let context = vec![(ROUTE_KEY, "r"), (ROUTE_HASH_KEY, &*hash), (EDGE_KEY, "pod")];
+        assert_eq!(node.check(&AuthRequest { context, ..any() }), (503, "edge_too_old"));
+        let problems = node.authorize.decider.config().lag_messages();
+        assert!(problems[0].contains("pod"), "{problems:?}");
+    }
+}
+
+#[test]
 fn used_version_lasts_one_hour() {
     let node = Node::new(DENY);
     node.advance(1_000);
-    let unused = Arc::downgrade(&node.authorize.snapshot().authorization);
     node.load(NEVER);
     node.load(OPEN);
     for _ in 0..60 {
         assert_eq!(node.edge_check(NEVER), (403, "policy"));
-        // This edge does not name its version, so it may need the other one too.
-        assert!(unused.upgrade().is_some());
         node.advance(60);
     }
     assert_eq!(node.edge_check(NEVER), (503, "route_mismatch"));
@@ -273,7 +286,7 @@ fn revocation_applies_to_every_version() {
     let token = token(secret.as_bytes(), node.clock.wall());
     let check = |file: &str| {
         let (hash, headers) = (hash(file), vec![("authorization", token.as_bytes())]);
-        let context = vec![(ROUTE_KEY, "r"), (ROUTE_HASH_KEY, &*hash)];
+        let context = vec![(ROUTE_KEY, "r"), (ROUTE_HASH_KEY, &*hash), OTHER_VERSION];
         node.check(&AuthRequest { context, headers: Headers::merged(headers), ..any() })
     };
     let before = node.authorize.snapshot();

@@ -40,7 +40,7 @@ fn canonical(message: &AuthorizeView<'_>) -> Vec<u8> {
         add(name.as_bytes());
         add(value);
     }
-    // Earlier versions lack these fields.
+    // All nodes of a cluster must derive the same bytes, and those of 0.1.4 omit empty ones.
     for text in [message.counted, message.other_path].into_iter().filter(|it| !it.is_empty()) {
         add(text.as_bytes());
     }

@@ -27,7 +27,7 @@ use tollgate_telemetry::trace::Tracer;
 
 use crate::authorize::{AuthzResult, AuthzService, TIMEOUT_KEY};
 use crate::call_info::CallInfo;
-use crate::decide::{DecideError, Decider};
+use crate::decide::Decider;
 use crate::decision_api::{DecisionApi, DecisionApiError};
 use crate::holds::{RemoteHolds, Ticket};
 
@@ -112,13 +112,6 @@ impl AuthorizeApi {
         request.context.extend(body.entries());
         request.context.extend(caller.timeout.map(|millis| (TIMEOUT_KEY, millis)));
         let ids = attempt::ids(message, caller).inspect_err(invalid)?;
-        if let Some(ids) = &ids
-            && (active.has_long_term && !self.decider.refunds_once()
-                || ids.decision.is_retry && !self.decider.deduplicates())
-        {
-            self.service.count_refused(DenialKind::Unavailable);
-            return Err(DecideError::FeatureLevel.into());
-        }
         let deadline = call.deadline;
         // Filled in place: every future on the way back would copy it.
         let mut response = AuthorizeResponse::default();

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -20,7 +19,6 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tollgate_core::bill::BillId;
 use tollgate_core::command::{HoldUpdate, UpdateResult};
-use tollgate_core::time::{Clock, Monotonic};
 use tollgate_proto::edge::{HoldUpdates, RedeemRequest, RedeemResponse};
 use tollgate_proto::log::UPDATES_MAX;
 use tollgate_raft::durable::write_atomic;
@@ -35,9 +33,6 @@ const ENDS_MAX: usize = 1 << 18;
 
 /// Bytes of the receipts that may wait: about 50,000.
 const REFUND_BYTES_MAX: usize = 16 << 20;
-
-/// How long a receipt works below feature level 17. Such nodes may also refuse one in an outage.
-pub(crate) const RECEIPT_VALIDITY: Duration = Duration::from_secs(600);
 
 /// More than the file of a full backlog.
 const FILE_BYTES_MAX: u64 = 512 << 20;
@@ -63,11 +58,10 @@ pub trait Sender {
 }
 
 /// The waiting ends and refunds of one process.
+#[derive(Default)]
 pub struct Backlog {
-    clock: Arc<dyn Clock>,
     ends: Mutex<VecDeque<HoldUpdate>>,
-    /// Each receipt, and the time from which a refusal is final.
-    refunds: Mutex<VecDeque<(String, Monotonic)>>,
+    refunds: Mutex<VecDeque<String>>,
     refund_bytes: AtomicUsize,
     voids: Mutex<VecDeque<BillId>>,
     bills: OpenBills,
@@ -88,12 +82,6 @@ struct Saved {
 }
 
 impl Backlog {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        let (ends, refunds, refund_bytes, voids, bills, wake, losses, failed_refunds) =
-            Default::default();
-        Self { clock, ends, refunds, refund_bytes, voids, bills, wake, losses, failed_refunds }
-    }
-
     /// Adds the end of a request.
     pub(crate) fn push(&self, end: HoldUpdate) {
         let mut ends = self.ends.lock();
@@ -112,7 +100,7 @@ impl Backlog {
             return self.report_failed_refund();
         }
         self.refund_bytes.fetch_add(receipt.len(), Relaxed);
-        refunds.push_back((receipt, self.clock.monotonic().plus(RECEIPT_VALIDITY)));
+        refunds.push_back(receipt);
         self.wake.notify_one();
     }
 
@@ -150,7 +138,7 @@ impl Backlog {
             self.read_file(file);
         }
         let ends: BTreeMap<_, _> = self.ends.lock().drain(..).map(|end| (end.id, end)).collect();
-        let receipts: BTreeSet<_> = self.refunds.lock().drain(..).map(|(text, _)| text).collect();
+        let receipts: BTreeSet<_> = self.refunds.lock().drain(..).collect();
         let voids = void_request(&self.voids.lock().drain(..).collect::<BTreeSet<_>>());
         let number = ends.len() + receipts.len() + voids.bills.len();
         let ends = Vec::from_iter(ends.into_values()).chunks(UPDATES_MAX).map(Into::into).collect();
@@ -175,11 +163,9 @@ impl Backlog {
                 .map(|it| *it != UpdateResult::Failed)
                 .collect()
         };
-        let redeem = async |batch: &[(String, Monotonic)]| {
-            join_all(batch.iter().map(|(receipt, until)| self.redeem(sender, receipt, *until)))
-                .await
+        let redeem = async |batch: &[String]| {
+            join_all(batch.iter().map(|receipt| self.redeem(sender, receipt))).await
         };
-        // A ledger that refuses bills keeps none.
         let void = async |batch: &[BillId]| {
             vec![!sender.redeem(&void_request(batch)).await.is_pending; batch.len()]
         };
@@ -189,7 +175,7 @@ impl Backlog {
                 send_first(&self.refunds, &redeem),
                 send_first(&self.voids, &void)
             );
-            self.refund_bytes.fetch_sub(refunds.iter().map(|(text, _)| text.len()).sum(), Relaxed);
+            self.refund_bytes.fetch_sub(refunds.iter().map(String::len).sum(), Relaxed);
             voids.iter().for_each(|id| self.bills.close(*id));
             if ends.is_empty() && refunds.is_empty() && voids.is_empty() {
                 sleep(RETRY_INTERVAL).await;
@@ -198,10 +184,10 @@ impl Backlog {
     }
 
     /// Returns whether the receipt needs no further attempt.
-    async fn redeem(&self, sender: &impl Sender, receipt: &str, until: Monotonic) -> bool {
+    async fn redeem(&self, sender: &impl Sender, receipt: &str) -> bool {
         let request = RedeemRequest { receipt: receipt.to_owned(), ..RedeemRequest::default() };
         let RedeemResponse { refunded, is_pending } = sender.redeem(&request).await;
-        if refunded || is_pending || self.clock.monotonic() < until {
+        if refunded || is_pending {
             return refunded;
         }
         self.report_failed_refund();
@@ -292,9 +278,10 @@ fn report_loss(number: u64, error: &io::Error) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use tollgate_core::command::{FinalCost, HoldAction};
     use tollgate_core::key::ReservationId;
-    use tollgate_core::time::ManualClock;
 
     use super::*;
 
@@ -325,12 +312,10 @@ mod tests {
             id: ReservationId::from_halves(number, 0),
             action: HoldAction::Settle(vec![FinalCost::measured("tokens", number)]),
         };
-        let clock = Arc::new(ManualClock::default());
-        let new = || Arc::new(Backlog::new(Arc::<ManualClock>::clone(&clock)));
+        let new = || Arc::new(Backlog::default());
         let (first, outage) = (new(), Ledger::default());
         first.push_refund("receipt".to_owned());
         let bill = first.open_bill(None).tag().id;
-        clock.advance(RECEIPT_VALIDITY * 2);
         (0..2_000).for_each(|number| first.push(end(number)));
         timeout(Duration::from_secs(60), first.run(Some(&file), &outage)).await.unwrap_err();
         first.stop(Some(&file), &outage).await;
@@ -345,7 +330,7 @@ mod tests {
 
     #[tokio::test]
     async fn bill_stays_open_until_its_void_is_taken() {
-        let backlog = Arc::new(Backlog::new(Arc::new(ManualClock::default())));
+        let backlog = Arc::new(Backlog::default());
         backlog.open_bill(None).close();
         drop(backlog.open_bill(None));
         assert_eq!(backlog.open_bill(None).tag().oldest, 2);

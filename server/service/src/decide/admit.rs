@@ -12,7 +12,7 @@ use tollgate_core::plan::{Item, Operation, Plan};
 use tollgate_core::time::Monotonic;
 
 use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, Shortage};
-use crate::ledger::LedgerError::{self, Rejected, Unsupported};
+use crate::ledger::LedgerError::{self, Rejected};
 use crate::ledger::leases::add_slices_to_remaining;
 use crate::ledger::{LedgerReply, uncounted};
 use crate::snapshot::ActiveConfig;
@@ -174,7 +174,7 @@ impl Decider {
             None => execute(Command::Admit { id, holds, charges }, options.decision).await,
         };
         let error = match admitted {
-            Err(error @ (Unsupported | Rejected(CommandError::ReservationsFull))) => error,
+            Err(error @ Rejected(CommandError::ReservationsFull)) => error,
             result => return result,
         };
         let (holds, charges) = self.operands(plan, active, hold);
@@ -210,7 +210,7 @@ impl Decider {
                 let name = stored.or_else(|| operation.limit?.name.as_ref()).cloned();
                 // A full store must not deny a request for a shadow limit.
                 let is_evictable = !op.quota.is_durable() && !op.quota.is_concurrent();
-                op.quota.keeps_books |= is_evictable && !op.shadow;
+                op.quota.accepts_late_costs = is_evictable && !op.shadow;
                 holds.push(HoldOp { op, is_fixed: true, name });
             } else {
                 charges.push(op);

@@ -305,10 +305,6 @@ impl Decider {
                 };
                 Ok((charged, response.hold.map(Into::into)))
             }
-            // An earlier node cannot read the request.
-            Err(DecideError::Internal) if options.overflowing != 0 => {
-                Err(DecideError::FeatureLevel)
-            }
             // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
             Err(error) if plan.domain.is_none() => Err(error),
             Err(error) => {

@@ -32,9 +32,6 @@ impl Decider {
     /// # Errors
     /// [`ClockError`]. Repeating the call is safe.
     pub async fn repair_clock(&self, dry_run: bool) -> Result<ClockRepair, ClockError> {
-        if self.ledger.cluster_clock().is_some_and(|clock| !clock.can_set()) {
-            return Err(ClockError::FeatureLevel);
-        }
         // A group that is missing would keep the old time.
         self.ledger.catch_up(Groups::ALL).await.map_err(DecideError::from)?;
         let to = self.ledger.agreed_time()?;
@@ -58,17 +55,11 @@ impl Decider {
             if !clock.can_confirm() {
                 continue;
             }
-            let is_right =
-                |wall| self.ledger.farthest_time(wall).abs_diff(wall) <= MajorityTime::TOLERANCE;
-            if !clock.can_set() && self.ledger.agreed_time().is_ok_and(is_right) {
-                clock.confirm();
-                continue;
-            }
             // Even with a right clock: an interrupted repair leaves wrong dates.
             let Ok(repair) = self.repair_clock(false).await else {
                 // A step forward needs no redating, so healthy groups need not wait for a lost one.
                 let is_behind = |wall: Wall| wall.since(self.now().epoch) > MajorityTime::TOLERANCE;
-                if clock.can_set() && self.ledger.agreed_time().is_ok_and(is_behind) {
+                if self.ledger.agreed_time().is_ok_and(is_behind) {
                     let _ = clock.set().await;
                 }
                 continue;

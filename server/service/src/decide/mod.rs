@@ -136,7 +136,7 @@ impl Decider {
             slot_queue: SlotQueue::new(pace, Arc::clone(&ledger.clock)),
             config,
             called_nodes,
-            backlog: Arc::new(Backlog::new(Arc::clone(&ledger.clock))),
+            backlog: Arc::default(),
             agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
@@ -242,15 +242,6 @@ impl Decider {
     /// The requests that wait for slots in this process.
     pub const fn slot_queue(&self) -> &SlotQueue {
         &self.slot_queue
-    }
-
-    /// Whether calls with the same [`CallOptions::decision`] count once.
-    pub fn deduplicates(&self) -> bool {
-        match &self.ledger.backend {
-            Backend::Local(_) => true,
-            Backend::Replicated(store) => store.deduplicates(),
-            Backend::Agent(agent) => agent.nodes().deduplicate(),
-        }
     }
 
     /// See [`ReplicatedStore::invites_calls`].

@@ -132,9 +132,7 @@ impl DecisionApi {
     ) {
         let token = call.authorization.map_or(&[][..], HeaderValue::as_bytes);
         let decider = &self.shared.decider;
-        let Some(ids) = ids_of_check(check, token).filter(|_| decider.deduplicates()) else {
-            return;
-        };
+        let Some(ids) = ids_of_check(check, token) else { return };
         options.bill = decider.active().has_long_term.then_some(ids.bill);
         // In a cluster any attempt may be a retry, which no lease or cached denial must answer.
         let is_retry = options.idempotency_key.take().is_some();
@@ -199,7 +197,7 @@ impl DecisionApi {
     pub fn tick(&self) {
         let decider = &self.shared.decider;
         self.idempotency.sweep(decider.now().log);
-        for log in decider.ledger().keys.iter().chain(&decider.ledger().refunds) {
+        if let Some(log) = &decider.ledger().keys {
             log.sweep(decider.clock().wall());
         }
     }

@@ -33,7 +33,7 @@ pub struct EdgeInfo {
 pub struct KnownEdge {
     /// The edge's identity.
     pub info: EdgeInfo,
-    /// The newest `EdgeStatus` as JSON, unchecked. Older versions send none.
+    /// The newest `EdgeStatus` as JSON, unchecked.
     pub status: Option<Bytes>,
     /// When the status arrived; before the first, when the edge attached.
     pub updated: Monotonic,

@@ -44,7 +44,7 @@ pub fn edge_token(secret: &[u8]) -> Option<HeaderValue> {
     Some(token)
 }
 
-/// The metadata that admits an edge's calls. Open listeners and older nodes ignore it.
+/// The metadata that admits an edge's calls. Open listeners ignore it.
 pub fn edge_credentials(token: Option<HeaderValue>, secret: Option<&PeerSecret>) -> HeaderMap {
     let token = token.or_else(|| edge_token(secret?.as_bytes()));
     token.map(|token| (TOKEN_HEADER, token)).into_iter().collect()

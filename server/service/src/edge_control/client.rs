@@ -111,8 +111,7 @@ impl ControlClient {
                 self.wait(RECONNECT_DELAY).await;
                 continue;
             };
-            // Without a need, attach only with credentials: nodes log unauthorized edges, and
-            // older nodes lack this service.
+            // Without a need, attach only with credentials, because nodes log unauthorized edges.
             let needs_records = self.needs_records();
             if needs_records || self.edge.secret.is_some() || self.edge.token.is_some() {
                 let Err(reason) = self.exchange(nodes).await;

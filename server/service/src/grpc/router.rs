@@ -262,7 +262,7 @@ fn health_route(
         let (call, draining) = (server.clone().call(request), draining.clone());
         let is_cut_off = registry.has_store() && registry.is_stale(CUT_OFF_AFTER);
         let flags = [
-            (DEDUPLICATES_HEADER, decider.deduplicates()),
+            (DEDUPLICATES_HEADER, true),
             (NodeCheck::CUT_OFF_HEADER, is_cut_off),
             (NodeCheck::LEADER_HEADER, decider.invites_calls()),
         ];

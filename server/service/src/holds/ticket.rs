@@ -40,8 +40,7 @@ impl Ticket {
         if text.len() <= TEXT_BYTES_MAX { text } else { self.to_short_text(route) }
     }
 
-    /// The text with compressed prices, or else with their checksums. Earlier versions ignore both,
-    /// but would reject a longer text.
+    /// The text with compressed prices, or else with their checksums. Nodes reject a longer text.
     #[cold]
     fn to_short_text(&self, route: &str) -> String {
         let write = |all: Value| json!([self.id.to_string(), route, all]).to_string();

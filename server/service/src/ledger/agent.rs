@@ -1,7 +1,7 @@
 //! An agent's calls to its nodes. It prefers the node that answers its polls, or a counter's leader.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -25,7 +25,7 @@ use tollgate_proto::agent::{
     RenewResult, ReportKeyUsesRequest, ReportKeyUsesResponse,
 };
 use tollgate_proto::edge::{RedeemRequest, RedeemResponse};
-use tonic::Code;
+use tonic::Status;
 
 use super::DecideError;
 use super::agent_decision::DecisionSender;
@@ -56,8 +56,6 @@ pub struct NodeClient {
     seed: u64,
     /// The members and agents that the nodes have reported.
     deciders: AtomicU32,
-    /// As of the last poll.
-    refunds_once: AtomicBool,
     clock: Arc<dyn Clock>,
     /// `None` only without any node.
     current: ArcSwapOption<Node>,
@@ -87,7 +85,6 @@ impl NodeClient {
             staleness_max: agent.staleness_max,
             seed,
             deciders: AtomicU32::new(0),
-            refunds_once: AtomicBool::new(true),
             clock,
             current: ArcSwapOption::empty(),
             leaders: LeaderHints::default(),
@@ -168,14 +165,6 @@ impl NodeClient {
         self.deciders.store(count, Ordering::Relaxed);
     }
 
-    pub(crate) fn refunds_once(&self) -> bool {
-        self.refunds_once.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_refunds_once(&self, is_reported: bool) {
-        self.refunds_once.store(is_reported, Ordering::Relaxed);
-    }
-
     /// The best node, unless it gets the calls already.
     pub(crate) fn better_node(&self) -> Option<Node> {
         let best = self.nodes().ranked(self.seed).into_iter().next()?;
@@ -214,7 +203,7 @@ impl NodeClient {
         let rules = CallRules {
             first,
             timeout: Some(timeout),
-            repeat: Repeat::Tagged,
+            repeat: Repeat::Always,
             is_decision: true,
             wait: Duration::ZERO,
         };
@@ -275,14 +264,23 @@ impl NodeClient {
         self.nodes().unary(rules, READ_RECORDS, &self.sender.credentials, &message).await
     }
 
-    /// Reads these records, and the state of all, at one node.
+    /// Reads these records, and the state of all, at one node. A node that would count a repeated
+    /// call twice is refused.
     pub(crate) async fn poll_records(
         &self,
         node: &Node,
         records: &[KnownRecord],
     ) -> Result<ReadRecordsResponse, NodeError> {
         let message = self.records_request(records);
-        node.call(READ_RECORDS, &self.sender.credentials, &message, poll_timeout(node)).await
+        let credentials = &self.sender.credentials;
+        let response: ReadRecordsResponse =
+            node.call(READ_RECORDS, credentials, &message, poll_timeout(node)).await?;
+        let is_too_old = !response.refunds_once();
+        node.set_too_old(is_too_old);
+        if is_too_old {
+            return Err(Status::failed_precondition(Node::TOO_OLD).into());
+        }
+        Ok(response)
     }
 
     /// Reads that state over a new connection, which a load balancer may give to another node.
@@ -294,16 +292,13 @@ impl NodeClient {
         Some(response.ok()?.ok()?.into_inner())
     }
 
-    /// Reads the blocks that differ from the agent's. An older node reports no change.
+    /// Reads the blocks that differ from the agent's.
     pub(crate) async fn poll_blocks(
         &self,
         node: &Node,
         message: &ReadBlocksRequest,
     ) -> Result<ReadBlocksResponse, NodeError> {
-        match node.call(READ_BLOCKS, &self.sender.credentials, message, poll_timeout(node)).await {
-            Err(error) if error.status().code() == Code::Unimplemented => Ok(Default::default()),
-            result => result,
-        }
+        node.call(READ_BLOCKS, &self.sender.credentials, message, poll_timeout(node)).await
     }
 
     /// Tells the current node which API keys were used.
@@ -311,7 +306,7 @@ impl NodeClient {
         &self,
         message: &ReportKeyUsesRequest,
     ) -> Result<ReportKeyUsesResponse, NodeError> {
-        let node = self.node().ok_or_else(|| tonic::Status::unavailable("there is no node"))?;
+        let node = self.node().ok_or_else(|| Status::unavailable("there is no node"))?;
         node.call(REPORT_KEY_USES, &self.sender.credentials, message, poll_timeout(&node)).await
     }
 

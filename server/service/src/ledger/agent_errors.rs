@@ -27,11 +27,10 @@ pub(crate) fn transport_error(error: &NodeError) -> DecideError {
 pub(super) fn node_error(
     DecideResponse { error: reason, permission, .. }: &DecideResponse,
 ) -> DecideError {
-    use DecideError::{DiskFault, FeatureLevel, NeedsReservation, ReservationsFull};
+    use DecideError::{DiskFault, NeedsReservation, ReservationsFull};
     use DecideError::{LedgerFull, NoLeader, NotLoaded, NotSent, Overloaded, Removed, TimedOut};
     let known = [
         DiskFault,
-        FeatureLevel,
         NeedsReservation,
         ReservationsFull,
         LedgerFull,

@@ -24,10 +24,9 @@ impl Ledger {
         self.cluster_clock().map_or_else(|| self.clock.wall().into(), ReplicatedClock::time_range)
     }
 
-    /// Whether [`Self::time_range`] rests on several clocks. Below the feature level of repairs, a
-    /// member may not report its clock, and this machine's stands in for it.
+    /// Whether [`Self::time_range`] rests on several clocks.
     pub(crate) fn has_majority_time(&self) -> bool {
-        let is_heard = |clock: &dyn ReplicatedClock| clock.can_set() && clock.majority().is_some();
+        let is_heard = |clock: &dyn ReplicatedClock| clock.majority().is_some();
         self.cluster_clock().is_some_and(is_heard) && self.voters() > 1
     }
 

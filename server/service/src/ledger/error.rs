@@ -61,14 +61,6 @@ pub enum DecideError {
     /// No more idempotency keys can be remembered. Nothing was executed.
     #[error("the idempotency key cache is full; retry later")]
     IdempotencyFull,
-    /// The cluster has an older member, or a pinned feature level. Nothing was executed.
-    #[error(
-        "concurrency limits, costs from responses and extending a reservation need feature level \
-         10; calendar, credit and metered limits level 11; and `else`, `rollover`, `thresholds`, \
-         `max_values`, bans and credits that expire level 21; upgrade all members, and remove \
-         `cluster.max_feature_level`"
-    )]
-    FeatureLevel,
     /// The limit on open reservations is reached. Nothing was executed.
     #[error(
         "too many open reservations; commit or cancel some, or raise \
@@ -101,12 +93,6 @@ pub enum ClockError {
          missing members"
     )]
     NoMajority,
-    /// An older member could not follow. Nothing was changed.
-    #[error(
-        "setting the clock needs feature level 13; upgrade all members, and remove \
-         `cluster.max_feature_level`"
-    )]
-    FeatureLevel,
     /// A part of the change may have been made.
     #[error("the repair of the clock did not finish, so repeat it: {0}")]
     Unfinished(#[from] DecideError),
@@ -155,7 +141,7 @@ impl DecideError {
             Self::NotLoaded => codes::NOT_LOADED,
             Self::Overloaded => codes::OVERLOADED,
             Self::NoLeader | Self::Unreadable(_) => codes::NO_LEADER,
-            // Clients of earlier versions know that its name, `no_leader`, is an outage.
+            // Clients know that its name, `no_leader`, is an outage.
             Self::NoNode => codes::NO_NODE,
             Self::NotSent => codes::NOT_SENT,
             Self::Removed => codes::REMOVED,
@@ -165,7 +151,6 @@ impl DecideError {
             Self::Access(AccessError::Unauthenticated(AuthnError::Stale)) => codes::STALE_TOKENS,
             Self::Access(AccessError::Unauthenticated(_)) => codes::UNAUTHENTICATED,
             Self::Access(AccessError::Forbidden(_)) => codes::PERMISSION_DENIED,
-            Self::FeatureLevel => codes::FEATURE_LEVEL,
             Self::ReservationsFull => codes::RESERVATIONS_FULL,
             Self::RouteMismatch => tollgate_auth::reasons::ROUTE_MISMATCH,
             Self::NeedsReservation => codes::NEEDS_RESERVATION,
@@ -191,7 +176,6 @@ impl From<LedgerError> for DecideError {
             LedgerError::TimedOut => Self::TimedOut,
             LedgerError::DiskFault => Self::DiskFault,
             LedgerError::UnknownDate => Self::UnknownDate,
-            LedgerError::Unsupported => Self::FeatureLevel,
             LedgerError::Rejected(rejection) => rejection.into(),
         }
     }

@@ -244,7 +244,7 @@ fn only_availability_changes_are_logged() {
 fn node_shares_local_limits_with_agents() {
     let fixture = Fixture::new();
     for id in 1..=6 {
-        fixture.decider.agents.count(id, None, fixture.clock.monotonic());
+        fixture.decider.agents.count(id, fixture.clock.monotonic());
     }
     assert_eq!(fixture.check_unavailable(&["local"]), Ok((OK, vec![(OK, 0)])));
 }

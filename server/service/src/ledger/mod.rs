@@ -24,7 +24,6 @@ mod transaction;
 
 use std::sync::Arc;
 
-use tollgate_core::bill::BillKind;
 use tollgate_core::command::{Call, Command, HoldOp, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::store::ShardBounds;
@@ -55,8 +54,6 @@ pub struct Ledger {
     pub(crate) decisions: Box<decisions::LocalDecisions>,
     /// Only on a single node with a data directory.
     pub(crate) keys: Option<Box<KeyLog>>,
-    /// The receipts that such a node has redeemed.
-    pub(crate) refunds: Option<Box<KeyLog>>,
 }
 
 /// The location of the counters.
@@ -92,7 +89,6 @@ impl Ledger {
             fallback: Fallback::new(bounds),
             decisions: Box::default(),
             keys: None,
-            refunds: None,
         }
     }
 
@@ -112,7 +108,7 @@ impl Ledger {
     /// Like [`Self::execute`]. With `is_refundable`, dropping the future returns the billed hits.
     pub(crate) async fn execute_refundable(
         &self,
-        mut call: Call,
+        call: Call,
         deadline: Option<Monotonic>,
         is_refundable: bool,
     ) -> Result<LedgerReply, LedgerError> {
@@ -124,7 +120,6 @@ impl Ledger {
             Backend::Replicated(store) => store,
             Backend::Agent(_) => return Err(LedgerError::NoLeader),
         };
-        call.bill.take_if(|tag| tag.kind != BillKind::Redeemed && !store.keeps_bills());
         // A renewal has its holder's timeout, so it says nothing about availability.
         let is_renewal = matches!(call.command, Command::Renew { .. });
         let is_retry = call.decision.is_some_and(|tag| tag.is_retry);

@@ -37,24 +37,9 @@ pub trait ReplicatedStore: Send + Sync {
         None
     }
 
-    /// Whether all attempts of a decision count once.
-    fn deduplicates(&self) -> bool {
-        true
-    }
-
     /// Whether this member leads all groups, and has room for all calls.
     fn invites_calls(&self) -> bool {
         false
-    }
-
-    /// Whether a receipt may have its bill's ID.
-    fn refunds_once(&self) -> bool {
-        true
-    }
-
-    /// Whether the groups keep [bills](tollgate_core::bill).
-    fn keeps_bills(&self) -> bool {
-        true
     }
 
     /// The number of groups.
@@ -116,9 +101,6 @@ pub trait ReplicatedClock: Send + Sync {
 
     /// The time of the group that is farthest from `wall`.
     fn farthest_from(&self, wall: Wall) -> Option<Wall>;
-
-    /// Whether the feature level allows [`Self::set`].
-    fn can_set(&self) -> bool;
 
     /// Steps every group's time to the majority's, and waits until the members use it.
     fn set(&self) -> BoxFuture<'_, Result<(), ClockError>>;
@@ -192,9 +174,6 @@ pub enum LedgerError {
     /// No answer came in time. It may have been executed.
     #[error("the request to the cluster timed out")]
     TimedOut,
-    /// An older member could not read the command. Nothing was executed.
-    #[error("the cluster's feature level is too low for this request")]
-    Unsupported,
     /// A single node cannot write its journal. It may have been executed.
     #[error("the node cannot write to its data directory")]
     DiskFault,

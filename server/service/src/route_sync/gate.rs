@@ -184,9 +184,16 @@ impl RouteGate {
         };
         let offer = match link.node.call(PATH, &self.credentials, &request, CALL_TIMEOUT).await {
             Ok(response) => Offer::new(response, earlier),
-            Err(error) if error.status().code() == Code::Unimplemented => Offer::of_older_node(),
-            Err(_) => return,
+            Err(error) => {
+                // Such a node would judge requests by its own version of their routes.
+                if error.status().code() == Code::Unimplemented {
+                    link.node.set_too_old(true);
+                    self.report(Lag::NodeTooOld, link.node.address());
+                }
+                return;
+            }
         };
+        link.node.set_too_old(false);
         self.reached.cancel();
         link.is_behind = !offer.serves(active);
         if !offer.replaced_in_use(active).is_empty() {

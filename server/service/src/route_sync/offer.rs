@@ -32,11 +32,6 @@ impl Offer {
         Self(response)
     }
 
-    /// An older node cannot list its versions, so no edge waits for it.
-    pub(super) const fn of_older_node() -> Self {
-        Self(SyncRoutesResponse { versions: Vec::new(), uses_latest: true })
-    }
-
     pub(super) fn ids(&self) -> Vec<u64> {
         self.0.versions.iter().map(|it| it.id).collect()
     }

@@ -36,7 +36,7 @@ const ROUTES_MAX: usize = 20_000;
 #[derive(Debug, Default)]
 pub(crate) struct ConfigHistory {
     entries: Mutex<Vec<Entry>>,
-    /// Whether an agent or an older edge has called since the last sweep.
+    /// Whether an agent has called since the last sweep.
     has_unversioned_caller: AtomicBool,
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tollgate_core::time::Monotonic;
+use tollgate_nodes::Node;
 
 /// How long a report is shown. An edge repeats its own about once a second.
 const SHOWN: Duration = Duration::from_secs(5);
@@ -36,6 +37,10 @@ pub(crate) enum Lag {
     NodeAhead,
     /// On an edge: no node of the named upstream confirms the newest file.
     NoNode,
+    /// On a node: the named edge is too old to say which routes it has.
+    EdgeTooOld,
+    /// On an edge: the named node is too old to say which routes it has.
+    NodeTooOld,
 }
 
 impl LagReports {
@@ -75,6 +80,12 @@ impl Lag {
             }
             Self::NodeAhead => format!("this edge is behind: node {name} has replaced its routes"),
             Self::NoNode => format!("this edge's file waits, because no node of `{name}` responds"),
+            Self::EdgeTooOld => {
+                format!(
+                    "edge {name} is too old, and gets 503; upgrade it to Tollgate 0.1.4 or later"
+                )
+            }
+            Self::NodeTooOld => format!("node {name} gets no requests: {}", Node::TOO_OLD),
         }
     }
 }

@@ -4,7 +4,6 @@ use tollgate_auth::RouteLimit;
 
 use super::Field;
 use crate::raw::{RawConfig, RawLimit, RawMode, RawOnUnavailable};
-use crate::validate::plans;
 
 /// Reports at `field` why two limits cannot share a cost. Both have their route's sources.
 pub(super) fn validate(
@@ -13,7 +12,6 @@ pub(super) fn validate(
     first: &RouteLimit,
     second: &RouteLimit,
 ) {
-    plans::require_level(field, config);
     let (one, other) = (&first.name, &second.name);
     let Some((first_raw, second_raw)) = config.limits.get(&**one).zip(config.limits.get(&**other))
     else {

@@ -14,7 +14,7 @@ use crate::decision_api::DecisionApiError;
 use crate::decision_api::json::{json_response, parse, refuse};
 use crate::respond::FullResponse;
 
-/// The header in which a caller names its timeout. Unlike a field, older nodes ignore it.
+/// The header in which a caller names its timeout.
 static TIMEOUT: HeaderName = HeaderName::from_static("tollgate-timeout-ms");
 
 /// The shortest default timeout of the client libraries that number their calls, but do not send

@@ -8,10 +8,10 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use parking_lot::Mutex;
+use tollgate_core::idempotency::RETENTION;
 use tollgate_core::key::Fingerprint;
 use tollgate_core::time::{Wall, saturating_nanos};
 
@@ -26,14 +26,8 @@ const FILE_BYTES_MAX: usize = 192 << 20;
 
 /// The keys of this run, and those that the previous one has left.
 pub(crate) struct KeyLog {
-    files: Files,
-    state: Mutex<State>,
-}
-
-struct Files {
     dir: PathBuf,
-    name: &'static str,
-    retention: Duration,
+    state: Mutex<State>,
 }
 
 /// What is known of the call with one key.
@@ -63,19 +57,18 @@ struct Record {
 
 impl KeyLog {
     /// Reads the keys that are still valid. A missing or damaged record is a forgotten key.
-    pub(super) fn open(dir: &Path, name: &'static str, retention: Duration, now: Wall) -> Self {
-        let files = Files { dir: dir.to_owned(), name, retention };
+    pub(super) fn open(dir: &Path, now: Wall) -> Self {
         let mut state = State::default();
-        for turn in [files.turn_of(now) + 1, files.turn_of(now)] {
-            let _ = state.read(&files, turn, now);
+        for turn in [turn_of(now) + 1, turn_of(now)] {
+            let _ = state.read(dir, turn, now);
         }
-        Self { files, state: Mutex::new(state) }
+        Self { dir: dir.to_owned(), state: Mutex::new(state) }
     }
 
     /// The call with this key that the previous run has seen, or whose outcome is unknown.
     pub(crate) fn earlier(&self, key: &str, now: Wall) -> Option<(Fingerprint, KeyState)> {
         let state = self.state.lock();
-        let record = state.earlier.get(key.as_bytes()).filter(|it| self.files.keeps(it, now))?;
+        let record = state.earlier.get(key.as_bytes()).filter(|it| it.is_kept(now))?;
         (record.state != KeyState::Failed).then(|| (record.fingerprint, record.state.clone()))
     }
 
@@ -101,8 +94,8 @@ impl KeyLog {
             }
         });
         let mut state = self.state.lock();
-        if let Err(error) = state.append(&self.files, &frame, now) {
-            log!(events::COUNTERS_NOT_SAVED, folder = %self.files.dir.display(), %error, "cannot save idempotency keys");
+        if let Err(error) = state.append(&self.dir, &frame, now) {
+            log!(events::COUNTERS_NOT_SAVED, folder = %self.dir.display(), %error, "cannot save idempotency keys");
             state.file = Some(Err(error));
         }
     }
@@ -110,20 +103,19 @@ impl KeyLog {
     /// Frees the expired keys.
     pub(crate) fn sweep(&self, now: Wall) {
         let earlier = &mut self.state.lock().earlier;
-        earlier.retain(|_, record| self.files.keeps(record, now));
+        earlier.retain(|_, record| record.is_kept(now));
         earlier.shrink_to_fit();
     }
 }
 
 impl State {
-    fn read(&mut self, files: &Files, turn: u64, now: Wall) -> io::Result<()> {
-        let mut reader = frames::Reader::open(&files.path_of(turn), RECORD_BYTES_MAX)?;
+    fn read(&mut self, dir: &Path, turn: u64, now: Wall) -> io::Result<()> {
+        let mut reader = frames::Reader::open(&path_of(dir, turn), RECORD_BYTES_MAX)?;
         while reader.offset < FILE_BYTES_MAX as u64 {
             if let Some(bytes) = reader.next_record()? {
-                if let Some((key, record)) =
-                    Record::parse(bytes).filter(|(_, it)| files.keeps(it, now))
+                if let Some((key, record)) = Record::parse(bytes).filter(|(_, it)| it.is_kept(now))
                 {
-                    self.turn = self.turn.max(files.turn_of(record.at));
+                    self.turn = self.turn.max(turn_of(record.at));
                     self.earlier.insert(key.into(), record);
                 }
             } else if reader.skip_gap()?.is_none() {
@@ -133,8 +125,8 @@ impl State {
         Ok(())
     }
 
-    fn append(&mut self, files: &Files, frame: &[u8], now: Wall) -> io::Result<()> {
-        let turn = files.turn_of(now);
+    fn append(&mut self, dir: &Path, frame: &[u8], now: Wall) -> io::Result<()> {
+        let turn = turn_of(now);
         // A call may have read the clock just before another began this turn.
         let is_new_turn = turn != self.turn && turn + 1 != self.turn;
         if is_new_turn {
@@ -145,7 +137,7 @@ impl State {
                 .create(true)
                 .append(true)
                 .mode(0o600)
-                .open(files.path_of(self.turn))?;
+                .open(path_of(dir, self.turn))?;
             if is_new_turn {
                 file.set_len(0)?;
             }
@@ -161,6 +153,10 @@ impl State {
 }
 
 impl Record {
+    fn is_kept(&self, now: Wall) -> bool {
+        now.abs_diff(self.at) < RETENTION
+    }
+
     fn parse(mut bytes: &[u8]) -> Option<(&[u8], Self)> {
         let mut number = || bytes.try_get_u64_le().ok();
         let at = Wall::from_nanos(number()?);
@@ -176,23 +172,16 @@ impl Record {
     }
 }
 
-impl Files {
-    fn keeps(&self, record: &Record, now: Wall) -> bool {
-        now.since(record.at).max(record.at.since(now)) < self.retention
-    }
+fn turn_of(at: Wall) -> u64 {
+    at.as_nanos() / saturating_nanos(RETENTION)
+}
 
-    fn turn_of(&self, at: Wall) -> u64 {
-        at.as_nanos() / saturating_nanos(self.retention)
-    }
-
-    fn path_of(&self, turn: u64) -> PathBuf {
-        self.dir.join(format!("{}-{}", self.name, turn % 2))
-    }
+fn path_of(dir: &Path, turn: u64) -> PathBuf {
+    dir.join(format!("keys-{}", turn % 2))
 }
 
 #[cfg(test)]
 mod tests {
-    use tollgate_core::idempotency::RETENTION;
     use tollgate_core::time::NANOS_PER_SECOND;
 
     use super::*;
@@ -205,7 +194,7 @@ mod tests {
         let state_of = |second: u64| states[second as usize % 3].clone();
         for second in 100..145 {
             let now = Wall::from_nanos(second * NANOS_PER_SECOND);
-            let log = KeyLog::open(dir.path(), "keys", RETENTION, now);
+            let log = KeyLog::open(dir.path(), now);
             for past in 100..second {
                 let expected =
                     Some(state_of(past)).filter(|it| second - past < 10 && *it != KeyState::Failed);
@@ -213,8 +202,8 @@ mod tests {
             }
             log.write(&second.to_string(), fingerprint, &KeyState::Started, now);
             log.write(&second.to_string(), fingerprint, &state_of(second), now);
-            log.state.lock().append(&log.files, b"torn", now).unwrap();
-            assert!(log.files.path_of(log.files.turn_of(now)).metadata().unwrap().len() < 1_000);
+            log.state.lock().append(&log.dir, b"torn", now).unwrap();
+            assert!(path_of(&log.dir, turn_of(now)).metadata().unwrap().len() < 1_000);
         }
     }
 }

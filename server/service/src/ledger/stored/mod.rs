@@ -5,7 +5,6 @@
 //! counters/journal-N   every change of a durable counter, and the requests that may change it
 //! counters/saved       all other counters, between an orderly stop and the next start
 //! counters/keys-N      the idempotency keys of the last seconds
-//! counters/refunds-N   the latest redeemed receipts, for versions without bills
 //! counters/end         what those files hold at least
 //! groups/0/counters-end  a recent copy of it
 //! ```
@@ -31,7 +30,6 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use tollgate_core::idempotency::RETENTION;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::{DurableCounter, Shard, ShardBounds};
 use tollgate_core::time::{Clock, LogClock, Wall};
@@ -43,7 +41,6 @@ pub(crate) use self::key_log::{KeyLog, KeyState};
 use self::replay::{Replayed, replay};
 use super::decisions::LocalDecisions;
 use super::{Backend, Fallback, Ledger, LocalLedger};
-use crate::backlog::RECEIPT_VALIDITY;
 use crate::events::{self, log};
 
 /// A ledger that was read from a data directory.
@@ -161,29 +158,12 @@ impl StoredCounters {
         // The secret stays, so the numbers of reservations must not repeat.
         local.next_id = AtomicU64::new(time.now(monotonic).log.as_nanos());
         let secret = KeySecret::new(files.secret.unwrap_or_default());
-        let open_log = |name, retention| {
-            local
-                .journal
-                .is_some()
-                .then(|| Box::new(KeyLog::open(&files.dir, name, retention, wall)))
-        };
-        let keys = open_log("keys", RETENTION);
-        // A receipt's time is exact only to a second.
-        let refunds = open_log("refunds", RECEIPT_VALIDITY + RETENTION);
+        let keys = local.journal.is_some().then(|| Box::new(KeyLog::open(&files.dir, wall)));
         let has_bills = local.shards.iter().any(|shard| shard.lock().accounts().bytes() > 0);
         let decisions = Box::new(LocalDecisions::new(has_bills.then(|| time.now(monotonic))));
         let (backend, fallback) = (Backend::Local(local), Fallback::new(bounds));
         Ok(Self {
-            ledger: Arc::new(Ledger {
-                backend,
-                secret,
-                clock,
-                time,
-                fallback,
-                decisions,
-                keys,
-                refunds,
-            }),
+            ledger: Arc::new(Ledger { backend, secret, clock, time, fallback, decisions, keys }),
             dir: files.dir,
             is_restored,
             losses: files.losses,

@@ -220,7 +220,7 @@ fn export_charges_running_requests() {
 #[test]
 fn crash_keeps_running_requests() {
     let plain = Quota::per_unit(100, Unit::Year);
-    let quota = Quota { storage: Storage::Durable, keeps_books: true, ..plain };
+    let quota = Quota { storage: Storage::Durable, ..plain };
     let (key, id) = (Key::from_halves(1, 1), ReservationId::from_halves(1, 1));
     let dir = tempfile::tempdir().unwrap();
     admit(&Node::start(&dir, START, 1_000), quota);
