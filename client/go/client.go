@@ -20,7 +20,7 @@ import (
 )
 
 // Version is the version of this package.
-const Version = "0.1.4"
+const Version = "0.2.0"
 
 // closeTimeout outlasts an election, and fits into the usual grace period after SIGTERM.
 const closeTimeout = 3 * time.Second

@@ -2,7 +2,7 @@
 name: tollgate-agent
 
 x-tollgate: &tollgate
-  image: tollgate:0.1.4
+  image: tollgate:0.2.0
   volumes: ["./tollgate.yaml:/etc/tollgate/tollgate.yaml:ro"]
   tmpfs: ["/run/tollgate:uid=65532,gid=65532,mode=0700"]
   read_only: true

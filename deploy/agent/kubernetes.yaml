@@ -38,7 +38,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: tollgate-agent
-          image: tollgate:0.1.4
+          image: tollgate:0.2.0
           # Makes the agent a sidecar: it is ready before your service starts, and returns its
           # leases after your service stops.
           restartPolicy: Always

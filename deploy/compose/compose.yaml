@@ -2,7 +2,7 @@
 name: tollgate
 
 x-node: &node
-  image: tollgate:0.1.4
+  image: tollgate:0.2.0
   command: [serve, --config, /etc/tollgate/cluster.yaml]
   volumes: ["./cluster.yaml:/etc/tollgate/cluster.yaml:ro"]
   secrets: [cluster.secret]

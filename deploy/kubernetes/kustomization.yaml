@@ -5,4 +5,4 @@ namespace: tollgate
 resources: [namespace.yaml, config.yaml, statefulset.yaml, services.yaml, disruption.yaml, network.yaml]
 images:
   # Add `newName` with the image's name in your registry.
-  - {name: tollgate, newTag: 0.1.4}
+  - {name: tollgate, newTag: 0.2.0}

@@ -54,7 +54,7 @@ spec:
               app.kubernetes.io/name: tollgate
       containers:
         - name: tollgate
-          image: "tollgate:0.1.4"
+          image: "tollgate:0.2.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
