@@ -7,6 +7,7 @@ mod compatibility;
 mod deployment;
 mod edges;
 mod openapi;
+mod outdated;
 mod records;
 mod responses;
 mod schema;

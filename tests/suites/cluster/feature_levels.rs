@@ -11,7 +11,7 @@ use crate::cluster::faults::hits;
 use crate::cluster::{LIMITS, SECTIONS};
 
 /// The lowest level at which this version serves.
-const FLOOR: u64 = 21;
+pub(crate) const FLOOR: u64 = 21;
 
 /// Emulates a version that knows no higher level.
 const OLD: &str = "  max_feature_level: 21\n";

@@ -12,15 +12,10 @@ use super::site::{Site, TIMEOUT, remove, stop};
 #[ignore = "`cargo xtask released` runs it"]
 async fn single_node_survives_upgrades_and_rollbacks() -> anyhow::Result<()> {
     for version in released::versions()? {
-        if !version.text("openapi.yaml")?.contains("/v1/credits") {
-            continue;
-        }
         let site = Site::new(None)?;
         let node = &site.nodes[0];
-        fs::write(
-            &node.config,
-            fs::read_to_string(&node.config)? + "cluster: {max_feature_level: 12}",
-        )?;
+        let hold = format!("cluster: {{max_feature_level: {}}}", version.feature_level()?);
+        fs::write(&node.config, fs::read_to_string(&node.config)? + &hold)?;
         let binary = version.binary();
         for sales in 0..7 {
             let binary = (sales % 2 == 0).then_some(binary.as_path());
