@@ -66,7 +66,7 @@ pub struct Renewal {
     pub returned: u64,
     /// How many unspent hits the holder wants to have.
     pub want: u64,
-    /// How long the holder's renewals take. Absent from older holders and below feature level 7.
+    /// How long the holder's renewals take. Absent if it has not measured that.
     pub round_trip: Option<RoundTrip>,
 }
 

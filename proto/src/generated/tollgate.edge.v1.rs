@@ -593,8 +593,7 @@ pub mod holds_client {
             self.inner.unary(req, path, codec).await
         }
         /// Refunds the billed hits of requests that reached no upstream, and can be repeated. It works for
-        /// 7 days from the charge. Below feature level 17 only receipts work, for 10 minutes; below 15, for
-        /// 5 s from the time at which the request was due.
+        /// 7 days from the charge.
         pub async fn redeem(
             &mut self,
             request: impl tonic::IntoRequest<super::RedeemRequest>,
@@ -640,8 +639,7 @@ pub mod holds_server {
             tonic::Status,
         >;
         /// Refunds the billed hits of requests that reached no upstream, and can be repeated. It works for
-        /// 7 days from the charge. Below feature level 17 only receipts work, for 10 minutes; below 15, for
-        /// 5 s from the time at which the request was due.
+        /// 7 days from the charge.
         async fn redeem(
             &self,
             request: tonic::Request<super::RedeemRequest>,

@@ -201,6 +201,9 @@ mod tests {
         let requested = || factory.peers.dial_stats().requested.load(Ordering::Relaxed);
 
         let option = RPCOption::new(RESPONSE_TIMEOUT);
+        // A peer that may be too old gets no entries.
+        assert!(client.stream_append(stream::pending(), option.clone()).await.is_err());
+        factory.peers.member(&incarnation(2, "b").member).record_level(crate::meta::LEVEL_FLOOR);
         let mut waiting = client.stream_append(stream::pending(), option.clone()).await.unwrap();
         for _ in 0..100 {
             assert!(waiting.next().now_or_never().is_none());

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
+use tollgate_raft::meta::LEVEL_FLOOR;
 use tollgate_raft::node::{Cluster, Phase};
 use tollgate_raft::status::{ClusterStatus, MemberState};
 use tollgate_runtime::log_throttle::LogThrottle;
@@ -183,6 +184,11 @@ fn wait_reason(status: &ClusterStatus) -> Option<String> {
             "the stored data may be incomplete, so the cluster resumes only when all members are \
              running; waiting for {}; start a member whose disk is lost with an empty directory",
             missing.join(", ")
+        ),
+        Phase::Resuming { missing } if missing.is_empty() && status.level < LEVEL_FLOOR => format!(
+            "the data has feature level {}, and this node serves once the leader has raised it to \
+             {LEVEL_FLOOR}; if that does not happen, start the other members with this version too",
+            status.level
         ),
         Phase::Resuming { missing } if missing.is_empty() => {
             "waiting to catch up with the leader of each Raft group".to_owned()

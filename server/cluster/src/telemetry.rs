@@ -76,7 +76,7 @@ declare_metrics! {
     REFUSED: Counter = "tollgate_cluster_refused_total" {
         by: "`node` (this one), `peer`",
         reason: "`secret`, `not_a_member`, `connections` (too many), `silent` (no secret in \
-            time), `no_answer`",
+            time), `no_answer`, `version` (too old)",
     };
 }
 

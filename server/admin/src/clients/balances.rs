@@ -45,7 +45,7 @@ fn balance(active: &ActiveConfig, counter: Exported<'_>, has_grants: bool) -> Cr
         let own = active.named_limit_of(operation).and_then(|limit| limit.quota);
         own.filter(|_| quota.is_unlimited()).unwrap_or(quota)
     });
-    // In a counter that an old release has stored too, the starting balance has paid for the first hits.
+    // The starting balance has paid for the first hits, also in a counter with plain totals.
     let mut migrated = account.clone();
     migrated.open_books(&quota.unwrap_or(Quota::per_window(0, Window::ENDLESS)));
     migrated.expire(counter.now);

@@ -1,7 +1,7 @@
 //! API keys and revocations over gRPC: converts messages to and from the JSON API's types.
 //!
-//! Labels, networks and unused keys have methods of their own. An earlier node refuses an unknown
-//! method, but ignores an unknown field: it would leave a key unrestricted, or list all as unused.
+//! A feature that restricts or filters keys has a method of its own. A node refuses an unknown method,
+//! but ignores an unknown field: it would leave a key unrestricted, or list all as unused.
 
 use tollgate_admin_api::op::{self, RequestedStatus};
 use tollgate_admin_api::view::{KeyIssued, KeyRow, RevocationChanged};
