@@ -33,7 +33,7 @@ pub struct DecideRequest {
     #[prost(uint64, tag = "11")]
     pub id: u64,
     /// Makes a repeated request count once. The sender then
-    /// cancels the holds that it does not use.
+    /// cancels the holds that it does not use. Required with `is_route`.
     #[prost(message, optional, tag = "12")]
     pub decision: ::core::option::Option<super::super::log::v1::Decision>,
     /// Whether the agent wants an outage reported, to apply `on_unavailable: local` with its own share.
@@ -201,7 +201,7 @@ pub struct ReadRecordsRequest {
     /// At most 2048 records.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<KnownRecord>,
-    /// The newest feature level whose records the agent enforces. Nodes refuse one below 21.
+    /// The newest feature level whose records the agent enforces. Nodes report one below 21.
     #[prost(uint32, tag = "2")]
     pub feature_level: u32,
     /// A random number by which nodes count the agent.

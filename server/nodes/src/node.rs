@@ -101,7 +101,8 @@ impl Node {
         }
     }
 
-    pub(crate) fn is_too_old(&self) -> bool {
+    /// See [`Self::set_too_old`].
+    pub fn is_too_old(&self) -> bool {
         self.0.is_too_old.load(Relaxed)
     }
 

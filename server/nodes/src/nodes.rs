@@ -110,7 +110,6 @@ impl Nodes {
             && let Some(at) =
                 self.rotation.fetch_add(1, Relaxed).checked_rem(set.preferred().count())
             && let Some(node) = set.preferred().nth(at)
-            && !node.is_too_old()
         {
             return Some(node.clone());
         }
@@ -188,9 +187,9 @@ impl NodeSet {
         self.settings.as_ref().is_some_and(|it| it.service.balance != Balance::Fastest)
     }
 
-    /// The nodes that the upstream's own `health_check` has not marked down.
+    /// The nodes that are not too old, and that the upstream's own `health_check` has not marked down.
     fn up(&self) -> impl Iterator<Item = &Node> {
-        self.nodes.iter().filter(|node| !node.connector().endpoint.is_down())
+        self.nodes.iter().filter(|node| !node.is_too_old() && !node.connector().endpoint.is_down())
     }
 
     fn best(&self) -> BestNodes {

@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
+use tollgate_core::command::DecisionTag;
 use tollgate_core::descriptor::{Descriptor, Entry};
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_proto::agent::DecideRequest;
@@ -93,6 +94,7 @@ async fn expect_one_use(run: Run<'_>, nodes: &[SocketAddr]) -> anyhow::Result<()
         let entries = &[Entry { key: NAMED_KEY, value }, Entry { key: "client", value: "acme" }];
         (&Descriptor { entries, limit_override: None, charge: None }).into()
     };
+    let tag = |sequence| Some(DecisionTag { session: 1, sequence, ..Default::default() }.into());
     let request = DecideRequest {
         domain: NAMED_DOMAIN.into(),
         descriptors: vec![descriptor("brief"), descriptor("bill")],
@@ -100,11 +102,12 @@ async fn expect_one_use(run: Run<'_>, nodes: &[SocketAddr]) -> anyhow::Result<()
         timeout: 10_000_000_000,
         max_wait: u64::MAX,
         is_route: true,
+        decision: tag(1),
         ..DecideRequest::default()
     };
     let mut agent = AgentsClient::new(channels[0].clone());
     ensure!(agent.decide(request.clone()).await?.get_ref().receipt.is_none());
-    let request = DecideRequest { wants_receipt: true, ..request };
+    let request = DecideRequest { wants_receipt: true, decision: tag(2), ..request };
     let receipt = agent.decide(request).await?.into_inner().receipt.context("no receipt")?;
     let forged = format!("AAAA{}", &receipt[4..]);
     for (text, expected) in [(&receipt, true), (&forged, false), (&receipt, true)] {

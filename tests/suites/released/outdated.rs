@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use tollgate_client::Check;
-use tollgate_proto::agent::ReadRecordsRequest;
 use tollgate_proto::agent::agents_client::AgentsClient;
+use tollgate_proto::agent::{DecideRequest, ReadRecordsRequest};
+use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::printed::has_values;
 use tollgate_tests::released::predecessor;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 use tonic::Code;
-use tonic::transport::Endpoint;
 
 use crate::cluster::callers::Callers;
 use crate::cluster::faults::hits;
@@ -35,6 +35,7 @@ async fn start_old_cluster() -> anyhow::Result<Cluster> {
         keys: &(durability_keys("disk") + HELD),
         limits: LIMITS,
         sections: SECTIONS,
+        decide_keys: ", permissions: [agent]",
         binary: Some(&predecessor()?.binary()),
         ..ClusterOptions::default()
     })
@@ -95,15 +96,42 @@ async fn returning_old_member_is_named() -> anyhow::Result<()> {
     history.expect_counted(hits(&cluster, "costly")?)
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`cargo xtask released` runs it"]
+async fn new_agent_closes_routes_of_old_nodes() -> anyhow::Result<()> {
+    let cluster = start_old_cluster().await?;
+    let dir = tempfile::tempdir()?;
+    let keys = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
+    let routes = "routes: [{id: open, auth: none}]\n";
+    let node = cluster.nodes()[0].addresses().decide;
+    let agent = Agent::start(dir.path(), "agent", &[node], keys, routes).await?;
+    wait::until("the refusal", TIMEOUT, async || match agent.run_json(&["status"]) {
+        Ok(status) if has_values(&status["troubles"].to_string(), &["0.1.4", "rejected"]) => {
+            Probe::Ready(())
+        }
+        other => Probe::NotYet(format!("{other:?}")),
+    })
+    .await
+}
+
 #[tokio::test]
-async fn old_agent_gets_no_records() -> anyhow::Result<()> {
+async fn old_agent_gets_records_but_no_decisions() -> anyhow::Result<()> {
     let node = Tollgate::builder().decide("permissions: [agent]").start().await?;
-    let channel = Endpoint::try_from(format!("http://{}", node.decide_addr()))?.connect().await?;
-    let mut agents = AgentsClient::new(channel);
-    let current = ReadRecordsRequest::new(Vec::new());
-    let old = ReadRecordsRequest { feature_level: 11, ..current.clone() };
-    let refused = agents.read_records(old).await.err().context("it got records")?;
-    ensure!(refused.code() == Code::FailedPrecondition, "{refused:?}");
-    ensure!(agents.read_records(current).await?.get_ref().refunds_once());
+    let mut agents = AgentsClient::new(node.channel().await?);
+    let read = ReadRecordsRequest { feature_level: 11, ..ReadRecordsRequest::default() };
+    wait::until("the agent in the status", TIMEOUT, async || {
+        let records = agents.clone().read_records(read.clone()).await;
+        let status = node.run_json(&["status"]).map(|status| status["troubles"].to_string());
+        match (records, status) {
+            (Ok(_), Ok(text)) if has_values(&text, &["127.0.0.1", "0.1.4"]) => Probe::Ready(()),
+            (Ok(_), other) => Probe::NotYet(format!("{other:?}")),
+            (Err(refused), _) => Probe::Never(refused.to_string()),
+        }
+    })
+    .await?;
+    let unnumbered = DecideRequest { is_route: true, ..DecideRequest::default() };
+    let refused = agents.decide(unnumbered).await.err().context("it got a decision")?;
+    ensure!(refused.code() == Code::InvalidArgument, "{refused:?}");
+    ensure!(has_values(refused.message(), &["0.1.4"]), "{refused:?}");
     Ok(())
 }

@@ -93,8 +93,10 @@ impl RecordFollower {
             return;
         };
         let status = error.status();
-        // The cache has that node's records, until another node replaces them.
-        if status.code() == Code::DataLoss {
+        // The cache has that node's records, until another node replaces them. A node that is too
+        // old takes revocations that this agent would never get.
+        let is_fenced = status.code() == Code::DataLoss || node.is_too_old();
+        if is_fenced {
             self.registry.set_fenced(true);
         }
         nodes.leave(&node);
@@ -104,7 +106,7 @@ impl RecordFollower {
                 Code::Unauthenticated | Code::PermissionDenied => {
                     "set `agent.token` to a token with the permission `agent`"
                 }
-                Code::DataLoss => "requests on routes are rejected meanwhile",
+                _ if is_fenced => "requests on routes are rejected meanwhile",
                 Code::Unimplemented => Node::TOO_OLD,
                 _ => "limits follow `on_unavailable` once the agent's leases expire",
             };

@@ -10,6 +10,7 @@ use prost::Message as _;
 use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::limit::NAMED_DOMAIN;
+use tollgate_listen::call_peer;
 use tollgate_nodes::{StreamCall, tag_codec};
 use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
@@ -22,6 +23,7 @@ use tollgate_proto::v1::RENEWALS_MAX;
 use tollgate_raft::meta::LEVEL_FLOOR;
 use tollgate_registry::Registry;
 use tollgate_registry::access::{AccessError, AuthnError, ForbiddenError};
+use tollgate_runtime::stream::Peer;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -31,6 +33,7 @@ use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldReques
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::ledger::leases::LeaseRequest;
 use crate::route_sync::limits_for_agent;
+use crate::snapshot::Lag;
 use crate::snapshot::RecordUse;
 
 /// Serves agents.
@@ -107,6 +110,13 @@ async fn decide(
     own: Option<&HeaderValue>,
     message: &DecideRequest,
 ) -> Result<DecideResponse, Status> {
+    // An agent that numbers no decisions also misses the costs that its proxy reports. With this
+    // status, it applies no limit's `on_unavailable`.
+    if message.is_route && message.decision.is_none() {
+        return Err(Status::invalid_argument(
+            "this agent is too old for its nodes; upgrade it to Tollgate 0.1.4 or later",
+        ));
+    }
     let (shared, decider) = (&api.shared, &api.shared.decider);
     let respelled = message.has_raw_values.then(|| respelled(api, &message.descriptors));
     let wire = respelled.as_ref().unwrap_or(&message.descriptors);
@@ -304,13 +314,15 @@ impl AgentService {
         if request.get_ref().records.len() > RECORDS_MAX {
             return Err(malformed());
         }
-        if request.get_ref().feature_level < LEVEL_FLOOR {
-            // It would let callers pass whom blocks, clients' records or keys' networks refuse.
-            return Err(Status::failed_precondition(
-                "this agent is too old for its nodes; upgrade it to Tollgate 0.1.4 or later",
-            ));
-        }
         let decider = &self.decisions.api().shared.decider;
+        // It still gets the records: without them, it would let revoked and blocked callers pass.
+        if request.get_ref().feature_level < LEVEL_FLOOR {
+            let place = match call_peer::current() {
+                Some(Peer::Address(address)) => address.ip().to_canonical().to_string(),
+                _ => "a Unix socket".to_owned(),
+            };
+            decider.config().lag.report(Lag::AgentTooOld, &place, decider.clock().monotonic());
+        }
         let agents = decider.agents.count(request.get_ref().agent, decider.clock().monotonic());
         if self.registry.is_fenced() {
             return Err(Status::data_loss("the node is fenced; run `tollgate status` there"));

@@ -119,7 +119,7 @@ impl RouteGate {
         match timeout(SHORT_WAIT, self.served.cancelled()).await {
             Ok(()) => Ok(()),
             Err(_) if self.reached.is_cancelled() => Err("a node lacks routes of this file"),
-            Err(_) => Err("no node responds to this edge"),
+            Err(_) => Err("no node has confirmed the routes; see `tollgate status`"),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Which processes are behind others in their routes, for the status.
+//! Which processes are behind others in their routes or their version, for the status.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,6 +39,8 @@ pub(crate) enum Lag {
     NoNode,
     /// On a node: the named edge is too old to say which routes it has.
     EdgeTooOld,
+    /// On a node: an agent at the named address is too old to number its decisions.
+    AgentTooOld,
     /// On an edge: the named node is too old to say which routes it has.
     NodeTooOld,
 }
@@ -85,6 +87,10 @@ impl Lag {
                     "edge {name} is too old, and gets 503; upgrade it to Tollgate 0.1.4 or later"
                 )
             }
+            Self::AgentTooOld => format!(
+                "an agent at {name} is too old, and its routes with limits fail; upgrade it to \
+                 Tollgate 0.1.4 or later"
+            ),
             Self::NodeTooOld => format!("node {name} gets no requests: {}", Node::TOO_OLD),
         }
     }
