@@ -110,13 +110,7 @@ async fn decide(
     own: Option<&HeaderValue>,
     message: &DecideRequest,
 ) -> Result<DecideResponse, Status> {
-    // An agent that numbers no decisions also misses the costs that its proxy reports. With this
-    // status, it applies no limit's `on_unavailable`.
-    if message.is_route && message.decision.is_none() {
-        return Err(Status::invalid_argument(
-            "this agent is too old for its nodes; upgrade it to Tollgate 0.1.4 or later",
-        ));
-    }
+    refuse_old_agent(message)?;
     let (shared, decider) = (&api.shared, &api.shared.decider);
     let respelled = message.has_raw_values.then(|| respelled(api, &message.descriptors));
     let wire = respelled.as_ref().unwrap_or(&message.descriptors);
@@ -188,6 +182,17 @@ async fn decide(
     // A broken call would look like a lost node, and `on_unavailable` would apply.
     let response = catch_panic_async(decide, || Err(DecideError::Internal)).await;
     Ok(response.unwrap_or_else(error_response))
+}
+
+/// Refuses a route's decision without a number: such an agent also misses the costs that its proxy
+/// reports. With this status, it applies no limit's `on_unavailable`.
+fn refuse_old_agent(message: &DecideRequest) -> Result<(), Status> {
+    if message.is_route && message.decision.is_none() {
+        return Err(Status::invalid_argument(
+            "this agent is too old for its nodes; upgrade it to Tollgate 0.1.4 or later",
+        ));
+    }
+    Ok(())
 }
 
 /// A named limit's descriptors, with their values as this node's routes count them.
