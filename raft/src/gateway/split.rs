@@ -139,7 +139,10 @@ pub(super) fn undo_command(
     let spent = ops.iter().zip(outcomes).filter(is_spent);
     let (charges, before): (Vec<_>, Vec<_>) = spent.map(|(op, it)| (op.clone(), it.before)).unzip();
     let count = charges.len() as u64;
-    (count > 0).then_some((Command::Undo { charges, before, charged_at }, count))
+    if count == 0 {
+        return None;
+    }
+    Some((Command::Undo { charges, before, charged_at }, count))
 }
 
 #[cfg(test)]

@@ -112,7 +112,7 @@ fn old_configuration_keeps_its_meaning() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What `tollgate check` says about a file.
+/// The report of `tollgate check` on a file.
 fn check(binary: Option<&Path>, file: &Path) -> anyhow::Result<Value> {
     let output = binary::command_for(binary)?.args(["check", "-o", "json"]).arg(file).output()?;
     let printed: Value = serde_json::from_slice(&output.stdout)?;
