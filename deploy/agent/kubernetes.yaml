@@ -8,7 +8,7 @@ data:
     node: {shutdown_delay: 0s}
     agent:
       # The members' own Services, whose addresses outlive the pods.
-      nodes: ["tollgate-0.tollgate.svc:8081", "tollgate-1.tollgate.svc:8081", "tollgate-2.tollgate.svc:8081"]
+      nodes: ["http://tollgate-0.tollgate.svc:8081", "http://tollgate-1.tollgate.svc:8081", "http://tollgate-2.tollgate.svc:8081"]
       token: "${file:/run/secrets/tollgate/token}"
       # The kubelet and Prometheus connect from outside the pod.
       admin: {address: "[::]:6070"}

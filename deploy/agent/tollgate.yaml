@@ -8,7 +8,8 @@ listeners:
   http: {address: "off"}
   admin: {address: "127.0.0.1:6070"}
 agent:
-  nodes: ["tollgate:8081"]
+  # Plaintext, because only the containers of this project share the network.
+  nodes: ["http://tollgate:8081"]
   address: "127.0.0.1:8081"
   admin: {address: "127.0.0.1:6070"}
 limits:

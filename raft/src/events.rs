@@ -170,10 +170,11 @@ tollgate_runtime::declare_events! {
         /// Accepting a connection from a peer failed. Action: Check `error`. If file descriptors
         /// ran out, raise `ulimit -Hn`.
         pub(crate) PEER_NOT_ACCEPTED = WARN "peer_not_accepted" [error],
-        /// A peer connected with a different `cluster.secret`. Action: If it belongs to this
-        /// cluster, set the same `cluster.secret` on all members.
-        pub(crate) PEER_SECRET_REFUSED = WARN "peer_secret_refused" [name],
-        /// A connection to `cluster.listen` did not present `cluster.secret` in time and was
+        /// A peer connected with a different `cluster.secret`, or with the handshake of 0.1.4 after
+        /// the cluster's upgrade. Action: If it belongs to this cluster, give it the same secret and
+        /// version as the other members.
+        pub(crate) PEER_SECRET_REFUSED = WARN "peer_secret_refused" [source, number],
+        /// A connection to `cluster.listen` did not prove `cluster.secret` in time and was
         /// closed.
         pub(crate) PEER_STRANGER_CLOSED = INFO "peer_stranger_closed" [number],
         /// A member runs a version below feature level 21, or its `cluster.max_feature_level` is that

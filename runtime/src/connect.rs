@@ -137,6 +137,13 @@ pub async fn start_tls<S: Io>(
     })
 }
 
+/// Whether [`start_tls`] has failed because the server denies this client access.
+pub fn is_access_denied(error: &io::Error) -> bool {
+    let Some(cause) = error.get_ref() else { return false };
+    let denied = rustls::Error::AlertReceived(rustls::AlertDescription::AccessDenied);
+    cause.downcast_ref().is_some_and(|HandshakeError(found)| *found == denied)
+}
+
 /// Formats an error and its causes on one line, each once. The errors of hyper and tonic do not
 /// display why a connection failed.
 pub fn error_chain(error: &dyn Error) -> String {

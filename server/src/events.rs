@@ -73,9 +73,6 @@ tollgate_runtime::declare_events! {
         /// Set its `allow_from` or `tls.client_ca`. Behind a firewall, `allow_from: ["0.0.0.0/0",
         /// "::/0"]` silences the warning.
         pub(crate) LISTENER_OPEN_TO_ALL = WARN "listener_open_to_all" [listener],
-        /// An agent or a standalone edge sends credentials to its nodes in plaintext. Action: Set
-        /// `agent.tls`, or `tls` on the upstream that `decision_service` names.
-        pub(crate) NODES_WITHOUT_TLS = WARN "nodes_without_tls" [],
         /// Startup is complete, and the listeners accept connections.
         pub(crate) READY = INFO "ready" [version],
         /// The gRPC, HTTP and edge listeners are all off. Action: Set the `address` of one of

@@ -39,7 +39,8 @@ tls:
   # A Secret with `tls.crt`, `tls.key` and `ca.crt` for the gRPC and HTTP listeners. The certificate
   # must name the Service RELEASE-api.NAMESPACE.svc.
   secretName: ""
-  # Likewise for mutual TLS between members. The certificate must name every pod, from RELEASE-0.
+  # Likewise for members, if they should need a certificate besides the cluster's secret, which
+  # encrypts their traffic anyway. The certificate must name every pod, from RELEASE-0.
   peerSecretName: ""
 
 persistence:

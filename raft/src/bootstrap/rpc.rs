@@ -123,31 +123,32 @@ pub(crate) async fn hello_one(
     let peer = peers.named(name, address).connections();
     let mut client = peer.control.clone();
     let unreachable = || peer.dial_error().unwrap_or_else(|| format!("no response from {address}"));
-    let (refusal, reason) =
-        match tokio::time::timeout(rpc_timeout(peers), client.hello(request)).await {
-            Ok(Ok(response)) => match parse_hello(response.into_inner()) {
-                Some(response) => {
-                    if response.name == name {
-                        let peer = peers.named(name, address);
-                        peer.record_wall(response.wall);
-                        peer.record_level(response.level);
-                    }
-                    return Ok(response);
+    let (refusal, reason) = match tokio::time::timeout(rpc_timeout(peers), client.hello(request))
+        .await
+    {
+        Ok(Ok(response)) => match parse_hello(response.into_inner()) {
+            Some(response) => {
+                if response.name == name {
+                    let peer = peers.named(name, address);
+                    peer.record_wall(response.wall);
+                    peer.record_level(response.level);
                 }
-                None => (
-                    Refusal::NoResponse,
-                    format!("invalid response from {address}: expected a Tollgate cluster member"),
-                ),
-            },
-            Ok(Err(status)) if status.code() == Code::Unauthenticated => {
-                let reason = format!(
-                    "the node at {address} has a different `cluster.secret`; set the same secret \
-                     on all members"
-                );
-                (Refusal::OwnSecretRejected, reason)
+                return Ok(response);
             }
-            Ok(Err(_)) | Err(_) => (Refusal::NoResponse, unreachable()),
-        };
+            None => (
+                Refusal::NoResponse,
+                format!("invalid response from {address}: expected a Tollgate cluster member"),
+            ),
+        },
+        Ok(Err(status)) if status.code() == Code::Unauthenticated || peer.has_wrong_secret() => {
+            let reason = format!(
+                "the node at {address} has a different `cluster.secret`; set the same secret \
+                     on all members"
+            );
+            (Refusal::OwnSecretRejected, reason)
+        }
+        Ok(Err(_)) | Err(_) => (Refusal::NoResponse, unreachable()),
+    };
     Err(HelloError { refusal, reason: reason.chars().take(REASON_CHARS_MAX).collect() })
 }
 

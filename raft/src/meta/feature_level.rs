@@ -8,7 +8,7 @@
 //! below the floor has a name here only if reading its data needs one.
 
 /// The newest level that this version knows. It is at most one above that of the last release.
-pub const LEVEL_MAX: u32 = 23;
+pub const LEVEL_MAX: u32 = 24;
 
 /// The lowest level at which this version serves. A node that opens older data waits until group 0
 /// has raised the level, and refuses a peer that cannot reach it.
@@ -39,3 +39,6 @@ pub const LEVEL_OF_RESET_REFUNDS: u32 = 22;
 
 /// The first level at which a rollback leaves a durable counter as if its charge had never been made.
 pub const LEVEL_OF_EXACT_REFUNDS: u32 = 23;
+
+/// The first level at which all members prove the cluster's secret by TLS, and none sends it.
+pub const LEVEL_OF_SECRET_TLS: u32 = 24;

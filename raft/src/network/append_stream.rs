@@ -176,9 +176,7 @@ mod tests {
     use super::*;
     use crate::meta::ClusterId;
     use crate::meta::tests::incarnation;
-    use crate::network::{
-        BoxIo, ClusterSecret, Dial, NetworkFactory, PeerPool, SecretInterceptor, Target,
-    };
+    use crate::network::{BoxIo, Dial, NetworkFactory, OldHandshake, PeerPool, Target};
     use crate::snapshot::BlockingExecutor;
 
     struct RefusingDial;
@@ -193,8 +191,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn dial_waits_for_the_first_request() {
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-        let interceptor = SecretInterceptor::new(ClusterSecret::new(vec![1; 16]).unwrap(), "a");
-        let peers = PeerPool::new(Arc::new(RefusingDial), clock, interceptor, Arc::default());
+        let handshake = OldHandshake::default();
+        let peers = PeerPool::new(Arc::new(RefusingDial), clock, handshake, Arc::default());
         let (peers, executor) = (Arc::new(peers), BlockingExecutor::Inline);
         let factory = NetworkFactory { peers, cluster: ClusterId(1), group: 1, from: 1, executor };
         let mut client = factory.network(2, &incarnation(2, "b").member);

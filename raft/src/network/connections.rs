@@ -15,8 +15,8 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::backoff::{DialBackoff, DialStats};
-use super::secret::SecretInterceptor;
-use super::transport::{BoxIo, Dial, Target};
+use super::old_handshake::OldHandshake;
+use super::transport::{BoxIo, Dial, Target, WrongSecret};
 use crate::timing::Timing;
 
 /// Bytes of a message, at most: a log message is capped at one mebibyte unless one entry is longer.
@@ -43,7 +43,7 @@ pub(super) const STREAM_WINDOW: u32 = 2 << 20;
 pub(super) const CONNECTION_WINDOW: u32 = 8 << 20;
 
 /// A client of one connection.
-pub(crate) type Client = PeerClient<InterceptedService<Channel, SecretInterceptor>>;
+pub(crate) type Client = PeerClient<InterceptedService<Channel, OldHandshake>>;
 
 /// The connections to one target, opened and reopened on demand.
 pub(crate) struct Connections {
@@ -55,12 +55,22 @@ pub(crate) struct Connections {
 }
 
 /// The last dial's error; `None` if it succeeded.
-type LastDialError = Arc<Mutex<Option<String>>>;
+type LastDialError = Arc<Mutex<Option<DialError>>>;
+
+struct DialError {
+    description: String,
+    is_wrong_secret: bool,
+}
 
 impl Connections {
     /// A human-readable dial error; `None` if connected or never dialed.
     pub(crate) fn dial_error(&self) -> Option<String> {
-        self.dial_error.lock().clone()
+        self.dial_error.lock().as_ref().map(|error| error.description.clone())
+    }
+
+    /// Whether the last dial has found a peer with another secret.
+    pub(crate) fn has_wrong_secret(&self) -> bool {
+        self.dial_error.lock().as_ref().is_some_and(|error| error.is_wrong_secret)
     }
 }
 
@@ -68,7 +78,7 @@ impl Connections {
 pub(super) struct Connector {
     pub(super) dial: Arc<dyn Dial>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) interceptor: SecretInterceptor,
+    pub(super) old_handshake: OldHandshake,
     pub(super) timing: Arc<Timing>,
     pub(super) stats: Arc<DialStats>,
     /// The runtime of the connections. A status request may be the first to name a peer, on a runtime
@@ -105,7 +115,7 @@ impl Connector {
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .connect_with_connector_lazy(connector);
-        PeerClient::with_interceptor(channel, self.interceptor.clone())
+        PeerClient::with_interceptor(channel, self.old_handshake.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -127,7 +137,10 @@ impl Dialer {
         let timeout = self.timing.timeout(DIAL_TIMEOUT * factor);
         let dialed = tokio::time::timeout(timeout, self.dial.dial(self.target.clone())).await;
         let dialed = dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        *self.error.lock() = dialed.as_ref().err().map(|error| describe_error(&self.target, error));
+        *self.error.lock() = dialed.as_ref().err().map(|error| DialError {
+            description: describe_error(&self.target, error),
+            is_wrong_secret: error.get_ref().is_some_and(|cause| cause.is::<WrongSecret>()),
+        });
         let io = dialed?;
         self.backoff.reset();
         Ok(TokioIo::new(io))

@@ -5,37 +5,30 @@ use std::sync::Arc;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use super::refusals::{Refusal, RefusalStats};
-use super::secret::{ClusterSecret, RejectedPeers};
+use super::old_handshake::OldHandshake;
+use super::refusals::RefusalStats;
 use super::transport::ConnectionInfo;
 
-/// Checks the cluster secret before any of the message is read.
+/// Requires that the caller has the cluster's secret, before any of the message is read.
 #[derive(Clone)]
 pub(super) struct AuthInterceptor {
-    secret: ClusterSecret,
-    rejected: Arc<RejectedPeers>,
-    refusals: Arc<RefusalStats>,
-}
-
-impl AuthInterceptor {
-    pub(super) fn new(secret: ClusterSecret, refusals: Arc<RefusalStats>) -> Self {
-        Self { secret, rejected: Arc::default(), refusals }
-    }
+    pub(super) old_handshake: OldHandshake,
+    pub(super) refusals: Arc<RefusalStats>,
 }
 
 impl Interceptor for AuthInterceptor {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
-        if !self.secret.verify(request.metadata()) {
-            let _ = self.refusals.count(Refusal::WrongSecret);
-            self.rejected.add(request.metadata());
+        let Some(connection) = request.extensions().get::<ConnectionInfo>() else {
+            return Err(Status::internal("the call has no connection"));
+        };
+        if !connection.proof.is_given() && !self.old_handshake.accepts_call(request.metadata()) {
+            self.refusals.count_wrong_secret(connection.source);
             return Err(Status::unauthenticated(
-                "the caller's `cluster.secret` is missing or does not match",
+                "the caller has not proven `cluster.secret`: it has another one, or runs 0.1.4 \
+                 in a cluster that has finished its upgrade",
             ));
         }
-        self.rejected.remove(request.metadata());
-        if let Some(connection) = request.extensions().get::<ConnectionInfo>() {
-            connection.set_authenticated();
-        }
+        connection.set_authenticated();
         Ok(request)
     }
 }

@@ -21,11 +21,11 @@ mod interceptor;
 pub mod link;
 mod log_probe;
 mod member_calls;
+mod old_handshake;
 mod pacing;
 mod peer;
 mod pool;
 mod refusals;
-mod secret;
 mod server;
 mod transport;
 #[cfg(test)]
@@ -37,15 +37,14 @@ pub(crate) use connections::Connections;
 pub use connections::MESSAGE_BYTES_MAX;
 pub use forward_client::Forwarder;
 pub(crate) use handler::{HeartbeatSink, PeerHandler};
+pub use old_handshake::{OldHandshake, SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 pub(crate) use peer::Peer;
 pub use pool::Contacts;
 pub(crate) use pool::PeerPool;
 pub(crate) use refusals::NOT_A_MEMBER;
 pub use refusals::Refusal;
-pub(crate) use secret::SecretInterceptor;
-pub use secret::{ClusterSecret, SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 pub(crate) use server::{misrouted, serve};
 pub use transport::{
-    AUTH_TIMEOUT, Accepted, BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, Target, TcpDial, incoming,
-    incoming_with,
+    AUTH_TIMEOUT, Accepted, BoxIo, CONNECTIONS_MAX, Dial, Incoming, Io, SecretProof, Target,
+    TcpDial, WrongSecret, incoming_with,
 };

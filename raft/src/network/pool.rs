@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use tollgate_core::time::{Clock, Monotonic};
 
 use super::connections::{Connections, Connector};
+use super::old_handshake::OldHandshake;
 use super::peer::Peer;
 use super::refusals::RefusalStats;
-use super::secret::{ClusterSecret, SecretInterceptor};
 use super::transport::{BoxIo, Dial, Target};
 use crate::snapshot_progress::SnapshotProgress;
 use crate::timing::Timing;
@@ -39,11 +39,11 @@ impl PeerPool {
     pub(crate) fn new(
         dial: Arc<dyn Dial>,
         clock: Arc<dyn Clock>,
-        interceptor: SecretInterceptor,
+        old_handshake: OldHandshake,
         timing: Arc<Timing>,
     ) -> Self {
         let (stats, runtime) = (Arc::default(), tokio::runtime::Handle::current());
-        let connector = Connector { dial, clock, interceptor, timing, stats, runtime };
+        let connector = Connector { dial, clock, old_handshake, timing, stats, runtime };
         let (contacts, one_way, open) = (Mutex::default(), Mutex::default(), Mutex::default());
         Self {
             connector,
@@ -64,8 +64,8 @@ impl PeerPool {
         &self.connector.timing
     }
 
-    pub(super) fn secret(&self) -> &ClusterSecret {
-        &self.connector.interceptor.secret
+    pub(super) fn old_handshake(&self) -> &OldHandshake {
+        &self.connector.old_handshake
     }
 
     /// Opens a connection that is not for gRPC.
@@ -144,9 +144,7 @@ mod tests {
     #[tokio::test]
     async fn peer_outlives_the_runtime_that_first_named_it() {
         let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-        let secret = ClusterSecret::new(vec![7; 32]).unwrap();
-        let interceptor = SecretInterceptor::new(secret, "a");
-        let pool = PeerPool::new(Arc::new(Refuse), clock, interceptor, Arc::default());
+        let pool = PeerPool::new(Arc::new(Refuse), clock, OldHandshake::default(), Arc::default());
         let name_it = || {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             runtime.block_on(async { pool.named("b", "b:1") })

@@ -1,6 +1,7 @@
 //! Refused peer calls and connections: counted on both sides, with throttled logging.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
@@ -23,13 +24,13 @@ pub(crate) const NOT_A_MEMBER: &str =
 /// A kind of refusal between this node and a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// This node refused a call that presented another secret.
+    /// This node refused a caller that has another secret.
     WrongSecret,
     /// This node refused a call from a non-member incarnation.
     NotMember,
     /// This node closed a connection because the limit was reached.
     Connections,
-    /// This node closed a connection that did not present the secret in time.
+    /// This node closed a connection that did not prove the secret in time.
     AuthTimeout,
     /// A peer refused the secret of this node.
     OwnSecretRejected,
@@ -86,6 +87,29 @@ impl RefusalStats {
     pub(crate) fn totals(&self) -> Vec<(Refusal, u64)> {
         let counts = self.counts.iter().map(|count| count.load(Ordering::Relaxed));
         Refusal::ALL.into_iter().zip(counts).collect()
+    }
+
+    /// Counts and logs a caller that has another secret.
+    pub(super) fn count_wrong_secret(&self, source: Option<IpAddr>) {
+        let Some(number) = self.count(Refusal::WrongSecret) else { return };
+        let source = source.map_or_else(|| "(unknown)".to_owned(), |ip| ip.to_string());
+        log!(
+            events::PEER_SECRET_REFUSED,
+            source,
+            number,
+            "rejected the node at {source} because it has not proven `cluster.secret`; if it \
+             belongs to this cluster, give it the same secret and version as the other members"
+        );
+    }
+
+    /// Counts and logs a connection that has not proven the secret in time.
+    pub(super) fn count_silent_stranger(&self) {
+        let Some(number) = self.count(Refusal::AuthTimeout) else { return };
+        log!(
+            events::PEER_STRANGER_CLOSED,
+            number,
+            "closed a connection to `cluster.listen` that did not prove `cluster.secret` in time"
+        );
     }
 
     /// Counts and logs a members-only call from the non-member `id`.

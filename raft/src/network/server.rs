@@ -61,7 +61,8 @@ pub(crate) fn serve(
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     let refusals = Arc::clone(&peers.refusals);
-    let auth = AuthInterceptor::new(peers.secret().clone(), Arc::clone(&refusals));
+    let old_handshake = peers.old_handshake().clone();
+    let auth = AuthInterceptor { old_handshake, refusals: Arc::clone(&refusals) };
     let incoming = bounded(incoming, Arc::clone(&refusals));
     let incoming = link::serve(Arc::clone(&handler), peers, incoming);
     let service = PeerServer::new(PeerService {

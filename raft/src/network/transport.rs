@@ -25,7 +25,7 @@ use crate::events::{self, log};
 /// Maximum inbound connections; each peer normally opens up to four.
 pub const CONNECTIONS_MAX: usize = 128;
 
-/// How long a connection may stay open without presenting the cluster secret.
+/// How long a connection may stay open without proving the cluster secret.
 pub const AUTH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a dial waits for a name's first address. It is shorter than the dial's timeout, so that
@@ -44,7 +44,36 @@ pub struct Accepted {
     pub io: BoxIo,
     /// The source address, on a network that has them.
     pub source: Option<IpAddr>,
+    /// Whether the peer has the cluster's secret.
+    pub proof: SecretProof,
 }
+
+/// Says that the peer of a connection has proven the cluster's secret. The transport gives it before
+/// it yields the peer's first byte. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct SecretProof(Arc<AtomicBool>);
+
+impl SecretProof {
+    /// The proof of a connection that only members can open, such as one within this process.
+    pub fn given() -> Self {
+        Self(Arc::new(AtomicBool::new(true)))
+    }
+
+    /// Records the proof.
+    pub fn give(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the peer has proven the secret.
+    pub fn is_given(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// The cause of a dial's error, if the peer has refused this node's secret.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the peer has a different `cluster.secret`")]
+pub struct WrongSecret;
 
 /// A peer to dial.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,25 +114,22 @@ impl Dial for TcpDial {
     }
 }
 
-/// The connections that a listener accepts.
-pub fn incoming(listener: TcpListener) -> Incoming {
-    incoming_with(listener, |stream, _| Box::new(stream))
-}
-
 /// A listener's connections, each wrapped by `wrap`. Slow work must be deferred to the first read
-/// or write, which has a timeout.
+/// or write, which has a timeout. A first read that fails with `PermissionDenied` counts as a wrong
+/// secret.
 pub fn incoming_with(
     listener: TcpListener,
-    wrap: impl Fn(TcpStream, SocketAddr) -> BoxIo + Send + 'static,
+    wrap: impl Fn(TcpStream, SocketAddr, SecretProof) -> BoxIo + Send + 'static,
 ) -> Incoming {
     stream::unfold((listener, wrap), |(listener, wrap)| async {
         let accepted = accept(&listener).await;
         if accepted.is_err() {
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }
-        let accepted = accepted.map(|(stream, from)| Accepted {
-            io: wrap(stream, from),
-            source: Some(from.ip().to_canonical()),
+        let accepted = accepted.map(|(stream, from)| {
+            let proof = SecretProof::default();
+            let io = wrap(stream, from, proof.clone());
+            Accepted { io, source: Some(from.ip().to_canonical()), proof }
         });
         Some((accepted, (listener, wrap)))
     })
@@ -151,11 +177,12 @@ pub(super) struct PeerConnection {
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionInfo {
     pub(super) source: Option<IpAddr>,
+    pub(super) proof: SecretProof,
     is_authenticated: Arc<AtomicBool>,
 }
 
 impl ConnectionInfo {
-    /// Records that the connection has presented the secret.
+    /// Records that the connection has made a call with the secret, by either handshake.
     pub(super) fn set_authenticated(&self) {
         self.is_authenticated.store(true, Ordering::Relaxed);
     }
@@ -171,10 +198,10 @@ pub(super) fn bounded(
         .filter_map(move |accepted| {
             let permit = Arc::clone(&permits).try_acquire_owned().ok();
             let accepted = match (accepted, permit) {
-                (Ok(Accepted { io, source }), Some(permit)) => Some(Ok(PeerConnection {
+                (Ok(Accepted { io, source, proof }), Some(permit)) => Some(Ok(PeerConnection {
                     stream: io,
                     peeked: None,
-                    info: ConnectionInfo { source, is_authenticated: Arc::default() },
+                    info: ConnectionInfo { source, proof, is_authenticated: Arc::default() },
                     auth_deadline: Some(Box::pin(tokio::time::sleep(AUTH_TIMEOUT))),
                     refusals: Some(Arc::clone(&refusals)),
                     _permit: permit,
@@ -207,7 +234,17 @@ pub(super) fn bounded(
 impl PeerConnection {
     /// Waits for the first byte, which shows the protocol.
     pub(super) async fn peek(&mut self) -> Option<u8> {
-        self.peeked = self.read_u8().await.ok();
+        let first = self.read_u8().await;
+        if let Err(error) = &first
+            && let Some(refusals) = self.refusals.take()
+        {
+            match error.kind() {
+                io::ErrorKind::PermissionDenied => refusals.count_wrong_secret(self.info.source),
+                io::ErrorKind::TimedOut => refusals.count_silent_stranger(),
+                _ => {}
+            }
+        }
+        self.peeked = first.ok();
         self.peeked
     }
 
@@ -221,14 +258,8 @@ impl PeerConnection {
         let expired = until.as_mut().poll(cx);
         if expired.is_ready()
             && let Some(refusals) = self.refusals.take()
-            && let Some(number) = refusals.count(Refusal::AuthTimeout)
         {
-            log!(
-                events::PEER_STRANGER_CLOSED,
-                number,
-                "closed a connection to `cluster.listen` that did not present `cluster.secret` in \
-                 time"
-            );
+            refusals.count_silent_stranger();
         }
         expired.map(|()| io::Error::from(io::ErrorKind::TimedOut))
     }
@@ -290,10 +321,9 @@ mod tests {
 
     fn connections(count: usize) -> (Incoming, Vec<tokio::io::DuplexStream>) {
         let (ours, theirs): (Vec<_>, Vec<_>) = (0..count).map(|_| tokio::io::duplex(64)).unzip();
-        (
-            stream::iter(ours).map(|io| Ok(Accepted { io: Box::new(io), source: None })).boxed(),
-            theirs,
-        )
+        let accept =
+            |io| Ok(Accepted { io: Box::new(io), source: None, proof: SecretProof::default() });
+        (stream::iter(ours).map(accept).boxed(), theirs)
     }
 
     #[tokio::test(start_paused = true)]

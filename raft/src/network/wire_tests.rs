@@ -108,18 +108,14 @@ impl PeerHandler for FakeHandler {
     }
 }
 
-pub(super) fn secret(fill: u8) -> ClusterSecret {
-    ClusterSecret::new(vec![fill; SECRET_BYTES_MIN]).unwrap()
+/// These connections have no TLS, so their calls carry the secret.
+pub(super) fn secret(fill: u8) -> OldHandshake {
+    OldHandshake::new(&[fill; SECRET_BYTES_MIN], None, true)
 }
 
 pub(super) fn peers(fill: u8) -> Arc<PeerPool> {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-    Arc::new(PeerPool::new(
-        Arc::new(TcpDial),
-        clock,
-        SecretInterceptor::new(secret(fill), "b"),
-        Arc::default(),
-    ))
+    Arc::new(PeerPool::new(Arc::new(TcpDial), clock, secret(fill), Arc::default()))
 }
 
 /// The address of a node that serves until the token is dropped.
@@ -128,7 +124,8 @@ pub(super) async fn start_server() -> (String, Arc<RefusalStats>, tokio_util::sy
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let shutdown = CancellationToken::new();
-    let (refusals, incoming) = (Arc::clone(&peers.refusals), incoming(listener));
+    let refusals = Arc::clone(&peers.refusals);
+    let incoming = incoming_with(listener, |stream, _, _| Box::new(stream));
     tokio::spawn(serve(
         Arc::new(FakeHandler),
         peers,
@@ -293,9 +290,8 @@ fn malformed_append_requests_are_refused() {
 #[tokio::test]
 async fn one_way_partition_report_is_delayed() {
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-    let interceptor = SecretInterceptor::new(secret(1), "b");
     let peers =
-        PeerPool::new(Arc::new(TcpDial), Arc::clone(&clock) as _, interceptor, Arc::default());
+        PeerPool::new(Arc::new(TcpDial), Arc::clone(&clock) as _, secret(1), Arc::default());
     assert!(!peers.note_one_way("a", true), "this node may have started since");
     clock.advance(Duration::from_secs(5));
     assert!(peers.note_one_way("a", true));

@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use super::fixture::{NAMES, Nodes, PORT, advance, options, simulate, wait_until};
 use super::{ClusterChange, Phase};
-use crate::network::ClusterSecret;
 
 /// Appends entries through the current leader.
 pub(super) async fn write(nodes: &Nodes, names: &[&'static str], group: u32, entries: usize) {
@@ -324,21 +323,7 @@ fn long_absent_follower_gets_a_snapshot() {
 }
 
 #[test]
-fn mismatched_secret_or_peers_blocks_bootstrap() {
-    let other_secret = |name: &str| {
-        let mut options = options(name);
-        if name == "c" {
-            options.secret = ClusterSecret::new(vec![2; 16]).unwrap();
-        }
-        options
-    };
-    simulate(8, other_secret, |nodes| async move {
-        advance(Duration::from_secs(5)).await;
-        for name in NAMES {
-            assert!(nodes.node(name).spec().is_none(), "{name}");
-        }
-        assert_eq!(nodes.phase("a"), Some(Phase::Waiting { missing: vec!["c".into()] }));
-    });
+fn mismatched_peers_block_bootstrap() {
     let exchanged = |name: &str| {
         let mut options = options(name);
         if name == "a" {

@@ -18,7 +18,7 @@ use super::{Cluster, NodeOptions, NodeParts, Phase, Random, Settings, Timers};
 use crate::durable::kill::kill;
 use crate::group::Group;
 use crate::machine::NoopWatcher;
-use crate::network::{Accepted, BoxIo, ClusterSecret, Dial, Incoming, Target};
+use crate::network::{Accepted, BoxIo, Dial, Incoming, OldHandshake, SecretProof, Target};
 use crate::snapshot::BlockingExecutor;
 
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -65,10 +65,11 @@ impl Dial for SimDial {
 pub(crate) async fn listen() -> Incoming {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await.unwrap();
     stream::unfold(listener, |listener| async {
-        let accepted = listener
-            .accept()
-            .await
-            .map(|(stream, from)| Accepted { io: Box::new(stream), source: Some(from.ip()) });
+        let accepted = listener.accept().await.map(|(stream, from)| Accepted {
+            io: Box::new(stream),
+            source: Some(from.ip()),
+            proof: SecretProof::given(),
+        });
         Some((accepted, listener))
     })
     .boxed()
@@ -91,7 +92,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
         name: name.into(),
         peers: NAMES.map(|name| (name.to_owned(), format!("{name}:{PORT}"))).into(),
         auto_join: None,
-        secret: ClusterSecret::new(vec![1; 16]).unwrap(),
+        old_handshake: OldHandshake::default(),
         groups: 2,
         settings: Settings {
             zone: String::new(),

@@ -7,7 +7,7 @@ use super::groups::RunningGroups;
 use super::inner::NodeInner;
 use crate::bootstrap::{self, PeerInfo};
 use crate::events::{self, log};
-use crate::meta::{LEVEL_FLOOR, MetaState};
+use crate::meta::{LEVEL_FLOOR, LEVEL_OF_SECRET_TLS, MetaState};
 
 /// Interval for checking whether the feature level can be raised.
 const LEVEL_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,10 +23,14 @@ pub(super) fn common_level<'a>(responses: impl IntoIterator<Item = &'a PeerInfo>
     responses.into_iter().map(|peer| peer.level).min().unwrap_or(LEVEL_FLOOR)
 }
 
-/// Raises the cluster's feature level while this node leads group 0. Runs as long as the node is a
-/// member.
+/// Raises the cluster's feature level while this node leads group 0, and ends the old handshake once
+/// no member needs it. Runs as long as the node is a member.
 pub(super) async fn level_loop(node: &NodeInner) {
+    node.options.old_handshake.note_joined();
     while let Some(running) = node.running() {
+        if running.membership.spec().level() >= LEVEL_OF_SECRET_TLS {
+            node.options.old_handshake.end();
+        }
         raise_level(node, &running).await;
         drop(running);
         node.peers.timing().sleep(LEVEL_INTERVAL).await;

@@ -106,7 +106,7 @@ pub use self::settings::Settings;
 use crate::events::{self, log};
 use crate::group::{Committed, Group, GroupId, GroupSlot, ProposeError};
 use crate::meta::{ClusterSpec, META_GROUP, MetaState, RecordWrite, Records};
-use crate::network::{Forwarder, PeerPool, SecretInterceptor, serve};
+use crate::network::{Forwarder, PeerPool, serve};
 use crate::runtime::with_seed;
 use crate::status::ClusterStatus;
 pub use crate::status::Phase;
@@ -150,9 +150,9 @@ impl Cluster {
         let (id, session) = (new_id(&random)?, new_id(&random)?);
         let data_dir = options.data.as_ref().map(|data| DataDir::open(data, boot)).transpose()?;
         let data_dir = data_dir.map(Arc::new);
-        let interceptor = SecretInterceptor::new(options.secret.clone(), &options.name);
+        let old_handshake = options.old_handshake.clone();
         let timing = Arc::new(Timing::new(options.timers));
-        let peers = Arc::new(PeerPool::new(dial, Arc::clone(&clock), interceptor, timing));
+        let peers = Arc::new(PeerPool::new(dial, Arc::clone(&clock), old_handshake, timing));
         // The file's addresses come before those that the cluster has stored.
         options.peers.iter().for_each(|(name, address)| drop(peers.named(name, address)));
         let missing = options.peers.keys().filter(|name| **name != options.name).cloned();

@@ -14,7 +14,7 @@ use super::settings::Settings;
 use crate::group::GroupId;
 use crate::machine::{ApplyWatcher, configure};
 use crate::meta::{GROUPS_MAX, LEVEL_FLOOR, LEVEL_MAX, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
-use crate::network::{ClusterSecret, Dial, Incoming};
+use crate::network::{Dial, Incoming, OldHandshake};
 use crate::snapshot::BlockingExecutor;
 use crate::timing::Timers;
 
@@ -35,8 +35,8 @@ pub struct NodeOptions {
     pub peers: BTreeMap<String, String>,
     /// Lets nodes join without an invitation, and removes unlisted ones that are gone.
     pub auto_join: Option<AutoJoin>,
-    /// Authenticates the nodes to each other.
-    pub secret: ClusterSecret,
+    /// Authenticates members of 0.1.4. The transport authenticates all others.
+    pub old_handshake: OldHandshake,
     /// Groups of counters of a cluster that this node bootstraps: 1 to [`GROUPS_MAX`]. A cluster
     /// that exists keeps its own.
     pub groups: u32,

@@ -25,7 +25,7 @@ use super::workload::{Caller, WorkloadState};
 use crate::durable::Durability;
 use crate::gateway::group_handle::RaftGroupHandle;
 use crate::gateway::{self, DENIALS_MAX, DenialCache, Gateway};
-use crate::network::{Accepted, ClusterSecret};
+use crate::network::{Accepted, OldHandshake};
 use crate::node::fixture::{PORT, listen};
 use crate::node::{AutoJoin, Cluster, NodeOptions, NodeParts, Phase, Random, Settings, Timers};
 use crate::snapshot::BlockingExecutor;
@@ -271,7 +271,7 @@ impl Harness {
             name: host_name(host).into(),
             peers: (0..listed).chain([host]).map(address).collect(),
             auto_join: (listed < self.hosts.len()).then_some(auto_join),
-            secret: ClusterSecret::new(vec![1; 16]).unwrap(),
+            old_handshake: OldHandshake::default(),
             groups: GROUPS,
             settings: Settings {
                 zone: self.shape.map(|shape| (host % shape.zones).to_string()).unwrap_or_default(),
@@ -306,7 +306,7 @@ impl Harness {
             Arc::new(Recorder { host, group, history, denials }) as Arc<_>
         };
         let dial = self.network.dialer(Arc::clone(&register));
-        let accept = move |Accepted { io, source }| Accepted { io: register(io), source };
+        let accept = move |accepted: Accepted| Accepted { io: register(accepted.io), ..accepted };
         NodeParts {
             clock: Arc::clone(&self.hosts[host].clock) as Arc<_>,
             dial,

@@ -101,7 +101,7 @@ The configuration needs the same limits and routes as the nodes, and an `agent`
 section:
 
   agent:
-    nodes: [tollgate-0:8081, tollgate-1:8081, tollgate-2:8081]
+    nodes: [http://tollgate-0:8081, http://tollgate-1:8081]
     token: ${file:agent.token}
 
 Examples:

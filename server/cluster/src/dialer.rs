@@ -1,20 +1,14 @@
-//! Connects to peers and reports TLS mismatches.
-//!
-//! Often only the peer's first response reveals one: TLS 1.3 refuses a certificate after the
-//! handshake, and a plaintext client is sent an alert.
+//! Connects to peers, and reports why a handshake has failed.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 
 use ::metrics::Counter;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, ReadBuf};
-use tollgate_listen::tls::{self, TlsAcceptor};
-use tollgate_raft::network::{BoxIo, Dial, Target, TcpDial};
+use tollgate_listen::tls::{self, Alert, SecretTls, TlsAcceptor, TlsError};
+use tollgate_raft::network::{BoxIo, Dial, OldHandshake, Target, TcpDial, WrongSecret};
 use tollgate_runtime::log_throttle::LogThrottle;
 use tollgate_runtime::{connect, dns};
 use tollgate_telemetry::metrics;
@@ -22,50 +16,86 @@ use tollgate_telemetry::metrics;
 use super::LISTENER;
 use crate::events::{self, log};
 
-/// The first byte of an alert of TLS (RFC 8446 §5.1). No answer of HTTP/2 begins with it: that
-/// would be a frame of more than a mebibyte.
-const TLS_ALERT: u8 = 21;
-
 const ADVICE: &str = "the TLS handshake with a member failed; set `cluster.tls` on all members or \
                       on none, with certificates from the same CA that match the members' \
                       addresses; for a running cluster, see \
                       docs/operations/cluster.md#change-the-secret-tls-or-the-ca";
 
-/// Connects to peers, in plaintext or over TLS.
+const NO_TLS: &str = "the other side does not speak TLS, so it is no member, or runs 0.1.4; a \
+                      member of 0.1.4 must call this node first, unless this node joins by \
+                      `cluster.auto_join` with `cluster.max_feature_level: 23`";
+
+/// Connects to peers that prove the cluster's secret.
+#[derive(Clone)]
 pub(super) struct PeerDialer {
-    acceptor: TlsAcceptor,
+    /// Has the current certificate of `cluster.tls`, if this node calls with one.
+    certificates: TlsAcceptor,
+    secret: SecretTls,
+    old_handshake: OldHandshake,
     failures: Arc<HandshakeFailures>,
 }
 
 impl PeerDialer {
-    /// Uses TLS with the current certificate of `acceptor`, if that has one.
-    pub(super) fn new(acceptor: TlsAcceptor) -> Self {
+    pub(super) fn new(
+        certificates: TlsAcceptor,
+        secret: SecretTls,
+        old_handshake: OldHandshake,
+    ) -> Self {
         let count = metrics::handshake_failures(LISTENER);
-        Self {
-            acceptor,
-            failures: Arc::new(HandshakeFailures { count, by_address: Mutex::default() }),
-        }
+        let failures = Arc::new(HandshakeFailures { count, by_address: Mutex::default() });
+        Self { certificates, secret, old_handshake, failures }
+    }
+
+    async fn connect(self, target: Target) -> io::Result<BoxIo> {
+        let stream = self.open(&target).await?;
+        let error = match self.secret.connect(stream).await {
+            Ok(stream) => {
+                self.failures.clear(&target.address);
+                return Ok(Box::new(stream));
+            }
+            Err(error) => error,
+        };
+        let problem = match tls::find_tls_error(&error) {
+            None => return Err(error),
+            // Raft reports this one, with the member's name.
+            Some(TlsError::AlertReceived(Alert::AccessDenied)) => {
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, WrongSecret));
+            }
+            // TLS 1.3 refuses the certificate of `cluster.tls` only after its own handshake.
+            Some(refusal) if tls::certificate_alert(refusal).is_some() => {
+                tls::describe_error(&error)
+            }
+            Some(_) if self.old_handshake.is_in_use() => return self.open(&target).await,
+            Some(TlsError::InvalidMessage(_)) => return Err(io::Error::other(NO_TLS)),
+            Some(_) => "the member requires TLS with certificates, but this node has no \
+                        `cluster.tls`, or has `plaintext: send`"
+                .to_owned(),
+        };
+        Err(self.failures.report(&target.address, problem))
+    }
+
+    /// Connects, and verifies the peer's certificate if `cluster.tls` asks for that.
+    async fn open(&self, target: &Target) -> io::Result<BoxIo> {
+        let stream = TcpDial.dial(target.clone()).await?;
+        let Some(config) = self.certificates.client_config() else { return Ok(stream) };
+        let (host, _) = dns::split_host_port(&target.address)?;
+        let error = match connect::start_tls(&config, host, stream).await {
+            Ok(stream) => return Ok(Box::new(stream)),
+            Err(error) => io::Error::from(error),
+        };
+        let problem = match tls::find_tls_error(&error) {
+            Some(TlsError::AlertReceived(Alert::AccessDenied)) => {
+                "the member has no TLS certificate, because it lacks `cluster.tls`".to_owned()
+            }
+            _ => tls::describe_error(&error),
+        };
+        Err(self.failures.report(&target.address, problem))
     }
 }
 
 impl Dial for PeerDialer {
     fn dial(&self, target: Target) -> BoxFuture<'static, io::Result<BoxIo>> {
-        let (config, failures) = (self.acceptor.client_config(), Arc::clone(&self.failures));
-        Box::pin(async move {
-            let address = target.address.clone();
-            let stream = TcpDial.dial(target).await?;
-            let stream = match config {
-                None => stream,
-                Some(config) => {
-                    let (host, _) = dns::split_host_port(&address)?;
-                    let handshake = connect::start_tls(&config, host, stream).await;
-                    let handshake =
-                        handshake.map_err(|error| failures.report(&address, error.into()));
-                    Box::new(handshake?) as BoxIo
-                }
-            };
-            Ok(Box::new(PeerStream { stream, pending: Some((address, failures)) }) as BoxIo)
-        })
+        Box::pin(self.clone().connect(target))
     }
 }
 
@@ -78,62 +108,16 @@ struct HandshakeFailures {
 
 impl HandshakeFailures {
     /// Logs with throttling: peers are dialed several times a second.
-    fn report(&self, address: &str, error: io::Error) -> io::Error {
+    fn report(&self, address: &str, error: String) -> io::Error {
         self.count.increment(1);
         let number = self.by_address.lock().entry(address.to_owned()).or_default().count();
         if let Some(number) = number {
-            let error = tls::describe_error(&error);
             log!(events::PEER_HANDSHAKE_FAILED, address, number, error, "{ADVICE}");
         }
-        error
+        io::Error::other(error)
     }
 
     fn clear(&self, address: &str) {
         self.by_address.lock().remove(address);
     }
 }
-
-/// A peer connection whose first response is inspected.
-struct PeerStream {
-    stream: BoxIo,
-    /// Set until the first read.
-    pending: Option<(String, Arc<HandshakeFailures>)>,
-}
-
-impl PeerStream {
-    /// Checks the first byte; there is none if the peer closed without sending.
-    fn check_first_read(&mut self, read: io::Result<()>, first: Option<u8>) -> io::Result<()> {
-        let Some((address, failures)) = self.pending.take() else { return read };
-        match (read, first) {
-            (Ok(()), Some(TLS_ALERT)) => {
-                let error = io::Error::other(
-                    "the member requires TLS, but this node has no `cluster.tls`, or has `plaintext: send`",
-                );
-                Err(failures.report(&address, error))
-            }
-            (Ok(()), Some(_)) => {
-                failures.clear(&address);
-                Ok(())
-            }
-            (Err(error), _) if tls::find_tls_error(&error).is_some() => {
-                Err(failures.report(&address, error))
-            }
-            (read, _) => read,
-        }
-    }
-}
-
-impl AsyncRead for PeerStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
-        let first = buffer.filled().get(before).copied();
-        Poll::Ready(self.check_first_read(read, first))
-    }
-}
-
-tollgate_runtime::write_through!([] PeerStream);

@@ -28,9 +28,6 @@ tollgate_runtime::declare_events! {
         /// The TLS handshake with a peer failed. Action: Set `cluster.tls` on all members or none.
         /// Each certificate needs the same CA and the host of the member's address.
         pub(crate) PEER_HANDSHAKE_FAILED = WARN "peer_handshake_failed" [address, number, error],
-        /// Members send their secret and counters over the network in plaintext. Action: Set
-        /// `cluster.tls` on all members.
-        pub(crate) PEERS_WITHOUT_TLS = WARN "peers_without_tls" [],
         /// Certificate reloading for peers has stopped. The current certificate stays in use.
         /// Action: Restart the node before the certificate expires.
         pub(crate) TLS_NOT_RENEWED = ERROR "tls_not_renewed" [listener, error],

@@ -4,6 +4,7 @@
 //! All of it runs on a runtime of its own, which a small node's first worker shares. Callers reach it
 //! through the gateway's queues.
 
+mod acceptor;
 mod clock;
 mod dates;
 mod diagnostics;
@@ -25,12 +26,14 @@ mod view;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use tollgate_config::cluster::PeerSecret;
 use tollgate_config::{Cluster, Config, Ledger, cluster};
 use tollgate_core::command::GroupBounds;
 use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::tls::CertStatus;
-use tollgate_raft::network::ClusterSecret;
+use tollgate_raft::meta::LEVEL_OF_SECRET_TLS;
+use tollgate_raft::network::OldHandshake;
 use tollgate_raft::node::{AutoJoin, DataOptions, NodeOptions, Recovery, Settings};
 use tollgate_registry::Registry;
 use tollgate_runtime::host::Host;
@@ -88,7 +91,7 @@ impl ClusterHandle {
         let address = listener.local_addr()?;
         log!(events::LISTENING, listener = LISTENER, %address, "listening for connections");
         telemetry::describe();
-        let options = NodeOptions { recover_from, ..options(cluster, name, &own, config)? };
+        let options = NodeOptions { recover_from, ..options(cluster, name, &own, config) };
         let peers = PeerTransport::new(listener, cluster, clock)?;
         let certificate = peers.certificate();
         let (thread, ledger) = ClusterThread::start(
@@ -153,26 +156,17 @@ fn settings(cluster: &Cluster, name: &str, config: &Config) -> Settings {
     }
 }
 
-fn options(
-    cluster: &Cluster,
-    name: &str,
-    own: &cluster::Member,
-    config: &Config,
-) -> anyhow::Result<NodeOptions> {
-    let mut secrets =
-        cluster.secrets().into_iter().map(|it| ClusterSecret::new(it.as_bytes().to_vec()));
-    let secret = secrets.next().flatten().context("cluster.secret")?;
-    let secret = secret.also_accepting(secrets.next().flatten());
+fn options(cluster: &Cluster, name: &str, own: &cluster::Member, config: &Config) -> NodeOptions {
     let address =
         |(name, member): (&String, &cluster::Member)| (name.clone(), member.address.clone());
-    Ok(NodeOptions {
+    NodeOptions {
         name: name.to_owned(),
         peers: cluster.members.iter().chain([(&name.to_owned(), own)]).map(address).collect(),
         auto_join: cluster.auto_join.as_ref().map(|auto_join| AutoJoin {
             is_listed: cluster.members.contains_key(name),
             remove_after: auto_join.remove_after,
         }),
-        secret,
+        old_handshake: old_handshake(cluster, name),
         groups: cluster.group_count(),
         settings: settings(cluster, name, config),
         timers: cluster.timers,
@@ -181,5 +175,14 @@ fn options(
         requires_data: config.node.requires_data,
         recover_from: None,
         level_max: cluster.feature_level_max,
-    })
+    }
+}
+
+/// Members of 0.1.4 call every member that they know, and so show that the old handshake is needed.
+/// They cannot call a node that joins by itself, so its file must say that they exist.
+fn old_handshake(cluster: &Cluster, name: &str) -> OldHandshake {
+    let is_upgrading = cluster.feature_level_max.is_some_and(|level| level < LEVEL_OF_SECRET_TLS);
+    let calls_first = is_upgrading && !cluster.members.contains_key(name);
+    let second_secret = cluster.second_secret.as_ref().map(PeerSecret::as_bytes);
+    OldHandshake::new(cluster.secret.as_bytes(), second_secret, calls_first)
 }

@@ -188,7 +188,7 @@ fn start(
     clock: Arc<dyn Clock>,
     watcher: Watchers,
 ) -> anyhow::Result<Cluster> {
-    let (dial, incoming) = peers.open()?;
+    let (dial, incoming) = peers.open(options.old_handshake.clone())?;
     let boot = boot_id();
     let durability = options.data.as_ref().map(|data| data.durability);
     if boot.is_none() && durability == Some(Durability::Os) {

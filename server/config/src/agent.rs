@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use tollgate_admin_api::role::Permission;
 use tollgate_edge::Service;
 
-use crate::{BearerToken, Config, Listeners, Node, nodes_without_tls};
+use crate::{BearerToken, Config, Listeners, Node};
 
 /// The settings of `tollgate agent`.
 #[derive(Clone, Debug)]
@@ -40,17 +40,6 @@ pub(crate) struct AgentHttp {
     pub(crate) authorizing_proxies: Vec<IpNet>,
     pub(crate) passes_reserved_headers: bool,
     pub(crate) certificate_header: Option<Box<str>>,
-}
-
-impl Agent {
-    /// A warning if it calls remote nodes in plaintext.
-    pub fn warning(&self) -> Option<String> {
-        nodes_without_tls(&self.nodes).map(|_| {
-            "the agent connects to nodes without TLS, so its token and requests are sent \
-             unencrypted; set `agent.tls`"
-                .to_owned()
-        })
-    }
 }
 
 impl PartialEq for Agent {

@@ -5,12 +5,11 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_listen::tls::Tls;
+use tollgate_listen::tls::{SecretTls, Tls, TlsError};
 use tollgate_raft::meta::is_valid_name;
 use tollgate_raft::node::{DataOptions, Timers};
 
 use super::Listeners;
-use super::exposure::is_local;
 
 /// The counter groups of a new cluster without `replicas`.
 pub(crate) const GROUPS_DEFAULT: u32 = 3;
@@ -24,13 +23,13 @@ pub struct Cluster {
     pub members: BTreeMap<String, Member>,
     /// How other nodes join; `None` if only an operator changes the members.
     pub auto_join: Option<AutoJoin>,
-    /// The secret that members present to each other.
+    /// The secret that members prove to each other.
     pub secret: PeerSecret,
     /// Another secret that is accepted, during a rotation.
     pub second_secret: Option<PeerSecret>,
-    /// Mutual TLS between members; plaintext without it.
+    /// The certificates that members need besides the secret.
     pub tls: Option<Tls>,
-    /// The use of plaintext in spite of `tls`.
+    /// The use of connections without certificates, in spite of `tls`.
     pub plaintext: Plaintext,
     /// Where the node listens for its peers; otherwise where its member's address says.
     pub listen: Option<SocketAddr>,
@@ -48,14 +47,14 @@ pub struct Cluster {
     pub preferred_leaders: Vec<String>,
 }
 
-/// The steps by which a running cluster turns TLS on. Each works with its neighbours.
+/// The steps by which a running cluster turns `tls` on. Each works with its neighbours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plaintext {
-    /// The member connects in plaintext, and accepts TLS too.
+    /// The member connects without its certificate, and accepts both kinds.
     Send,
-    /// The member connects by TLS, and accepts plaintext too.
+    /// The member connects with its certificate, and accepts both kinds.
     Accept,
-    /// The member uses only TLS.
+    /// The member requires certificates.
     Refuse,
 }
 
@@ -187,9 +186,20 @@ impl Cluster {
         })
     }
 
-    /// The secrets that are accepted, beginning with the one that is presented.
+    /// The secrets that are accepted, beginning with the one that this process calls with.
     pub fn secrets(&self) -> Vec<PeerSecret> {
         std::iter::once(&self.secret).chain(&self.second_secret).cloned().collect()
+    }
+
+    /// The TLS settings by which this process proves its secrets.
+    ///
+    /// # Errors
+    /// The cryptographic library has failed.
+    pub fn secret_tls(&self) -> Result<SecretTls, TlsError> {
+        SecretTls::new(
+            self.secret.as_bytes(),
+            self.second_secret.as_ref().map(PeerSecret::as_bytes),
+        )
     }
 
     /// The zone of this node, as the member `name`; empty if it has none.
@@ -201,18 +211,6 @@ impl Cluster {
     pub fn peer_address(&self, member: &Member) -> SocketAddr {
         let any = || SocketAddr::from((Ipv6Addr::UNSPECIFIED, member.port()));
         self.listen.or(member.ip_address()).unwrap_or_else(any)
-    }
-
-    /// A warning if peer traffic crosses a network in plaintext.
-    pub fn warning(&self) -> Option<String> {
-        let other = self.members.values().find(|member| !member.is_local())?;
-        self.tls.is_none().then(|| {
-            format!(
-                "cluster members connect to `{}` without TLS, so the cluster secret and all \
-                 counters are sent unencrypted; set `cluster.tls` on every member",
-                other.address
-            )
-        })
     }
 }
 
@@ -233,11 +231,6 @@ impl Member {
     /// The member's peer address, unless it is a DNS name.
     pub fn ip_address(&self) -> Option<SocketAddr> {
         self.address.parse().ok()
-    }
-
-    /// Whether its address is on this machine.
-    fn is_local(&self) -> bool {
-        is_local(&self.address)
     }
 
     /// The host of its address.

@@ -62,7 +62,7 @@ pub use self::check::{FileKind, Summary, check};
 pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
 pub use self::empty_file::EmptyFile;
-pub use self::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+pub use self::exposure::{Remedy, SERVES_NOBODY};
 pub use self::include::{included_paths, matches_pattern};
 pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
 pub use self::named_limits::distinct_limits;

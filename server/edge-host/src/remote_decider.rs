@@ -92,7 +92,7 @@ impl Decide for RemoteDecider {
         };
         metrics::count_undecided();
         log!(events::UNDECIDED, %error, "cannot get an authorization decision from any node");
-        if request.route.fails_open {
+        if request.route.fails_open && !error.is_refusal() {
             // `allow_from` and the policies need no node, and identity headers from the client are
             // still stripped.
             let auth = auth_request(request, &[]);

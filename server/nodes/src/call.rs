@@ -49,7 +49,7 @@ impl Nodes {
         let mut in_flight = FuturesUnordered::new();
         let mut next = Some(first);
         let mut last_response = None;
-        let mut last_error = None;
+        let mut last_error: Option<NodeError> = None;
         loop {
             if let Some(node) = next.take() {
                 let (index, attempt) = attempts.start(node, now);
@@ -78,7 +78,7 @@ impl Nodes {
                 }
                 Ok(Some((index, Err(error)))) => {
                     next = attempts.on_error(index, &error, now);
-                    if !matches!(last_error, Some(NodeError::Lost(_))) {
+                    if last_error.as_ref().is_none_or(|last| !last.outranks(&error)) {
                         last_error = Some(error);
                     }
                 }

@@ -1,6 +1,7 @@
 //! What a failed call says about its execution.
 
 use std::error::Error;
+use std::io;
 
 use tonic::{Code, Status};
 
@@ -18,6 +19,14 @@ pub enum NodeError {
     Rejected(Status),
 }
 
+/// The cause of a connection's error, if the node has refused the handshake.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error(
+    "the node has refused the TLS handshake; give this process the same `cluster.secret` as the \
+     nodes, or check its `tls`"
+)]
+pub(crate) struct HandshakeRefused;
+
 impl NodeError {
     /// The status of the node or of the transport.
     pub const fn status(&self) -> &Status {
@@ -28,6 +37,21 @@ impl NodeError {
     /// Whether the node takes no connection. One that only closes a connection may take a new one.
     pub fn is_connect_failure(&self) -> bool {
         cause::<tonic::ConnectError>(self.status()).is_some()
+    }
+
+    /// Whether a node runs, but does not admit this process. That is no outage, so nothing may fail
+    /// open.
+    pub fn is_refusal(&self) -> bool {
+        let Some(error) = cause::<io::Error>(self.status()) else { return false };
+        error.get_ref().is_some_and(|inner| inner.is::<HandshakeRefused>())
+    }
+
+    /// Whether a call reports this error of an earlier attempt rather than the `later` one.
+    pub(crate) fn outranks(&self, later: &Self) -> bool {
+        match self {
+            Self::Lost(_) => true,
+            _ => self.is_refusal() && !matches!(later, Self::Lost(_)),
+        }
     }
 
     pub(crate) fn timed_out() -> Self {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::{Buf as _, BufMut as _, Bytes};
+use futures_util::TryFutureExt as _;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Uri};
 use hyper_util::rt::TokioIo;
@@ -15,11 +16,13 @@ use tokio::time::timeout;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_core::traffic::NodeHealth;
 use tollgate_edge::EndpointHandle;
+use tollgate_runtime::connect;
 use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
+use crate::error::HandshakeRefused;
 use crate::settings::Settings;
 
 /// How long a connect timeout also fails the calls behind it. A channel would try again for each.
@@ -72,7 +75,12 @@ impl Connector {
         has_timeout: bool,
     ) -> io::Result<TokioIo<impl AsyncRead + AsyncWrite + Send + Unpin + use<>>> {
         let settings = self.settings.load_full();
-        let connect = self.endpoint.connect(&settings.service);
+        let connect = self.endpoint.connect(&settings.service).map_err(|error| {
+            if connect::is_access_denied(&error) {
+                return io::Error::new(io::ErrorKind::PermissionDenied, HandshakeRefused);
+            }
+            error
+        });
         if !has_timeout {
             return connect.await.map(TokioIo::new);
         }

@@ -19,7 +19,7 @@ use tollgate_raft::backup::SINGLE_NODE_NAME as NAME;
 use tollgate_raft::durable::Durability;
 use tollgate_raft::machine::{ApplyWatcher, NoopWatcher};
 use tollgate_raft::meta::META_GROUP;
-use tollgate_raft::network::{Accepted, BoxIo, ClusterSecret, Dial, Target};
+use tollgate_raft::network::{Accepted, BoxIo, Dial, OldHandshake, SecretProof, Target};
 use tollgate_raft::node::{
     Cluster, DataOptions, NodeOptions, NodeParts, Phase, Recovery, Settings, Timers, system_random,
 };
@@ -134,16 +134,12 @@ async fn start(
 ) -> anyhow::Result<Cluster> {
     let is_restore = recover_from.is_some();
     let (pipes, queue) = tokio::sync::mpsc::channel(BACKLOG);
-    let mut secret = [0; 32];
-    getrandom::fill(&mut secret)
-        .context("cannot generate a random secret for the API key store")?;
     let options = NodeOptions {
         name: NAME.to_owned(),
         // It is dialed by nobody else, so the address means nothing.
         peers: BTreeMap::from([(NAME.to_owned(), "alone:1".to_owned())]),
         auto_join: None,
-        secret: ClusterSecret::new(secret.to_vec())
-            .context("the generated secret for the API key store is invalid")?,
+        old_handshake: OldHandshake::default(),
         groups: 1,
         settings: Settings {
             zone: String::new(),
@@ -165,7 +161,7 @@ async fn start(
     };
     let incoming = futures_util::stream::unfold(queue, |mut queue| async {
         let pipe = queue.recv().await?;
-        Some((Ok(Accepted { io: pipe, source: None }), queue))
+        Some((Ok(Accepted { io: pipe, source: None, proof: SecretProof::given() }), queue))
     });
     let cluster = Cluster::start(
         options,

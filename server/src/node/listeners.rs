@@ -133,8 +133,16 @@ impl Listeners {
         let http_api = decision_api.for_listener(at.http_access());
         let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry));
         let (api_copy, holder) = (decision_api.clone(), Arc::clone(&holds.holder));
-        let services =
-            DecideServices { health, decision_api: api_copy, edges, budget, registry, holder };
+        let secret = super::services::secret_tls(config)?;
+        let services = DecideServices {
+            health,
+            decision_api: api_copy,
+            edges,
+            budget,
+            registry,
+            holder,
+            secret,
+        };
         let decide = decide(config, &decider, services, decide_tls, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http = HttpServer {

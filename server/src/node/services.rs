@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tollgate_config::{Cluster, Config};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
-use tollgate_listen::tls::TlsAcceptor;
+use tollgate_listen::tls::{SecretTls, TlsAcceptor};
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::cores::BoxServe;
@@ -70,13 +70,25 @@ pub(super) struct DecideServices {
     pub(super) budget: MemoryBudget,
     pub(super) registry: Arc<Registry>,
     pub(super) holder: Arc<Holder>,
+    /// The result of [`secret_tls`].
+    pub(super) secret: Option<SecretTls>,
+}
+
+/// The TLS by which a member's gRPC listener without certificates serves edges and agents that have
+/// the cluster's secret.
+pub(super) fn secret_tls(config: &Config) -> anyhow::Result<Option<SecretTls>> {
+    let Some(cluster) = &config.cluster else { return Ok(None) };
+    if config.listeners.decide_tls.is_some() {
+        return Ok(None);
+    }
+    Ok(Some(cluster.secret_tls()?))
 }
 
 /// Returns the factory of each decide core's gRPC server.
 pub(super) fn decide(
     config: &Config,
     decider: &Arc<Decider>,
-    DecideServices { health, decision_api, edges, budget, registry, holder }: DecideServices,
+    DecideServices { health, decision_api, edges, budget, registry, holder, secret }: DecideServices,
     acceptor: TlsAcceptor,
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
@@ -114,6 +126,8 @@ pub(super) fn decide(
         let (draining, acceptor) = (draining.clone(), acceptor.clone());
         let router = Router::new(services.clone(), body_bytes_max, draining.clone(), stopwatches);
         let bounds = Http2Bounds::default();
-        GrpcServer { router, gate: gate.clone(), bounds, budget, acceptor, age, draining }.boxed()
+        let secret = secret.clone();
+        GrpcServer { router, gate: gate.clone(), bounds, budget, acceptor, secret, age, draining }
+            .boxed()
     }
 }

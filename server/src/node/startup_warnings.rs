@@ -1,7 +1,7 @@
 //! Warnings that hold for a process's whole life: exposed listeners, and ignored variables.
 
 use tollgate_cli::environment::value;
-use tollgate_config::{Cluster, Config, Remedy, environment};
+use tollgate_config::{Config, Remedy, environment};
 use tollgate_listen::tls::DefaultCas;
 use tollgate_reload::{Origin, Role};
 
@@ -24,16 +24,6 @@ pub(super) fn log(
     }
     if let Some(warning) = config.listeners.warning() {
         log!(events::ADMIN_WITHOUT_TLS, "{warning}");
-        warnings.push(warning);
-    }
-    let nodes = config.authorization.table.decided_by.as_deref();
-    let without_tls = match role {
-        Role::Agent => config.agent.warning(),
-        Role::Edge { .. } => nodes.and_then(tollgate_config::nodes_without_tls),
-        Role::Node => None,
-    };
-    if let Some(warning) = without_tls {
-        log!(events::NODES_WITHOUT_TLS, "{warning}");
         warnings.push(warning);
     }
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
@@ -60,8 +50,7 @@ fn log_open_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
 }
 
 fn log_node_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
-    // The cluster logs this one when it binds its listener.
-    let mut warnings = Vec::from_iter(config.cluster.as_ref().and_then(Cluster::warning));
+    let mut warnings = Vec::new();
     warnings.extend(log_open_listeners(config, remedy));
     if config.listeners.serves_nobody() {
         log!(events::SERVES_NOBODY, "{}", tollgate_config::SERVES_NOBODY);

@@ -16,6 +16,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::process::{Child, Command};
+use tollgate_listen::tls::SecretTls;
 use tollgate_proto::v1::{
     CheckRequest, NamedLimit, ReserveRequest, ResetRequest, Subject, subject,
 };
@@ -221,11 +222,15 @@ impl AccessFixture {
         let mut is_over = false;
         for (level, calls) in levels(listener) {
             for call in calls {
-                let connection = match connect(&address, caller).await? {
+                let mut connection = match connect(&address, caller).await? {
                     ConnectOutcome::Connected(connection) => *connection,
                     ConnectOutcome::Denied => return Ok(Some(NOTHING)),
                     ConnectOutcome::Unknown => return Ok(None),
                 };
+                if is_member && listener == Listener::Peers {
+                    let secret = SecretTls::new(SECRET.as_bytes(), None)?;
+                    connection.io = Box::new(secret.connect(connection.io).await?);
+                }
                 let is_done = call.succeeds(connection, &headers).await?;
                 ensure!(!(is_over && is_done), "{level} without what comes before it");
                 is_over |= !is_done;

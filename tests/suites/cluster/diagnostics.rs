@@ -72,18 +72,18 @@ async fn both_sides_report_secret_mismatch() -> anyhow::Result<()> {
     cluster.edit_config("c", SECRET_KEY, "secret: \"${file:other.secret}\"")?;
     let launched = launch(&cluster, &NAMES)?;
     for (process, (name, other)) in launched.iter().zip([("a", "c"), ("b", "c"), ("c", "a")]) {
-        wait_logged(process, "peer_secret_refused", other).await?;
+        wait_logged(process, "peer_secret_refused", "127.0.0.1").await?;
         wait_trouble(&cluster, name, &[&format!("`{other}`"), "127.0.0.1", "cluster.secret"])
             .await?;
     }
-    let logged = events(&launched[0], "peer_secret_refused");
-    ensure!(logged.len() == 1, "{logged:?}");
     // Each side counts what it refused, and what it was refused, before it is a member of anything.
     for (process, other) in launched.iter().zip(["c", "c", "a"]) {
         wait_logged(process, "own_secret_refused", other).await?;
         wait_refusals(process, "by=\"node\",reason=\"secret\"").await?;
         wait_refusals(process, "by=\"peer\",reason=\"secret\"").await?;
     }
+    let logged = events(&launched[0], "own_secret_refused");
+    ensure!(logged.len() == 1, "{logged:?}");
     Ok(())
 }
 

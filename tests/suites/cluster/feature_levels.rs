@@ -17,7 +17,7 @@ pub(crate) const FLOOR: u64 = 21;
 const OLD: &str = "  max_feature_level: 21\n";
 
 /// The newest that this version knows.
-pub(crate) const NEW: u64 = 23;
+pub(crate) const NEW: u64 = 24;
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 

@@ -23,6 +23,7 @@ mod reloads;
 mod removed;
 mod rotation;
 mod scaling;
+mod secret;
 mod soak;
 mod streams;
 pub(crate) mod tls;

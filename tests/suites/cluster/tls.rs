@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tollgate_client::Check;
+use tollgate_listen::tls::SecretTls;
 use tollgate_tests::certificates::{IssuedCert, TestCa};
 use tollgate_tests::cluster::{Cluster, NAMES, Node, SECRET, TLS_KEY, issue};
 use tollgate_tests::history::{History, Outcome};
@@ -16,7 +18,6 @@ use tollgate_tests::raw_grpc::{RawGrpc, RawResponse, framed};
 use tollgate_tests::raw_h2::PREFACE;
 use tollgate_tests::startup;
 use tollgate_tests::wait::{self, Probe};
-use tonic::metadata::BinaryMetadataValue;
 
 use crate::cluster::callers::Callers;
 use crate::cluster::{LIMITS, SECTIONS};
@@ -73,13 +74,13 @@ async fn tls_members_share_one_limit() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends a peer Hello with the cluster's secret, in plaintext.
+/// Sends a peer Hello, with a proof of the cluster's secret but without a certificate.
 pub(super) async fn hello(node: &Node) -> anyhow::Result<RawResponse> {
-    let secret = BinaryMetadataValue::from_bytes(SECRET.as_bytes());
-    let secret = std::str::from_utf8(secret.as_encoded_bytes())?;
-    let mut stranger = RawGrpc::connect(peer_address(node)?).await?;
-    let secret = ("tollgate-peer-secret-bin", secret);
-    let mut call = stranger.open_with("/tollgate.peer.v1.Peer/Hello", &[secret])?;
+    let address = peer_address(node)?;
+    let stream = TcpStream::connect(address).await?;
+    let stream = SecretTls::new(SECRET.as_bytes(), None)?.connect(stream).await?;
+    let mut stranger = RawGrpc::from_stream(stream, address).await?;
+    let mut call = stranger.open_with("/tollgate.peer.v1.Peer/Hello", &[])?;
     call.send(framed(&[])).await?;
     call.finish().await
 }

@@ -108,7 +108,7 @@ with a `shutdown_delay` of {{ $delay }} and a `drain_timeout` of {{ $drain }}, K
 {{/* The gRPC addresses of the nodes' own Services, as a YAML list. */}}
 {{- define "tollgate.nodeAddresses" -}}
 {{- range until (int (include "tollgate.replicas" .)) }}
-- {{ include "tollgate.fullname" $ }}-{{ . }}.{{ $.Release.Namespace }}.svc:8081
+- {{ if not $.Values.tls.secretName }}http://{{ end }}{{ include "tollgate.fullname" $ }}-{{ . }}.{{ $.Release.Namespace }}.svc:8081
 {{- end }}
 {{- end -}}
 

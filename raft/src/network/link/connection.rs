@@ -25,7 +25,7 @@ use crate::events::{self, log};
 use crate::network::connections::KEEPALIVE_INTERVAL;
 use crate::network::transport::PeerConnection;
 use crate::network::{
-    AUTH_TIMEOUT, BoxIo, MESSAGE_BYTES_MAX, Peer, PeerHandler, PeerPool, Refusal, SECRET_BYTES_MAX,
+    AUTH_TIMEOUT, BoxIo, MESSAGE_BYTES_MAX, Peer, PeerHandler, PeerPool, SECRET_BYTES_MAX,
 };
 use crate::timing::Timing;
 
@@ -57,8 +57,8 @@ pub(crate) fn connect(
         let open = async {
             let io = peers.dial(peer.connections().target.clone()).await.ok()?;
             let (mut connection, mut output) = (Connection::new(io), Vec::new());
-            let hello =
-                LinkHello { secret: peers.secret().presented(), route: Some(route.clone()) };
+            let secret = peers.old_handshake().secret_to_send().unwrap_or_default();
+            let hello = LinkHello { secret, route: Some(route.clone()) };
             frame::encode(&frame::of(Kind::Hello(hello)), &mut output);
             connection.io.write_all(&output).await.ok()?;
             connection.io.flush().await.ok()?;
@@ -105,8 +105,8 @@ async fn accept(handler: Arc<dyn PeerHandler>, peers: Arc<PeerPool>, io: PeerCon
     let (info, mut connection) = (io.connect_info(), Connection::new(Box::new(io)));
     let first = connection.first_frame().await.and_then(|frame| frame.kind);
     let Some(Kind::Hello(LinkHello { secret, route: Some(route) })) = first else { return };
-    if !peers.secret().accepts(&secret) {
-        let _ = peers.refusals.count(Refusal::WrongSecret);
+    if !info.proof.is_given() && !peers.old_handshake().accepts(&secret) {
+        peers.refusals.count_wrong_secret(info.source);
         return;
     }
     info.set_authenticated();

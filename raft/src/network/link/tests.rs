@@ -53,7 +53,10 @@ fn encoded(kind: Kind) -> Vec<u8> {
 
 fn hello(fill: u8, from: u64, to: u64) -> Vec<u8> {
     let route = Some(message::Route { from, to, ..message::Route::default() });
-    encoded(Kind::Hello(message::LinkHello { secret: secret(fill).presented(), route }))
+    encoded(Kind::Hello(message::LinkHello {
+        secret: secret(fill).secret_to_send().unwrap(),
+        route,
+    }))
 }
 
 /// The node returns a batch of group 1, and never answers one of group 5.

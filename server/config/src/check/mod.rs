@@ -15,14 +15,14 @@ use tollgate_core::text::counted;
 
 use super::cardinality::UnboundedLimit;
 use super::document::KeyPath;
-use super::exposure::{Remedy, SERVES_NOBODY, nodes_without_tls};
+use super::exposure::{Remedy, SERVES_NOBODY};
 use super::preflight::{self, InspectHost};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
 use super::stranded::Definitions;
 use super::{
-    Cluster, Component, Config, Document, EmptyFile, Listeners, document, environment,
-    foreign_formats, include,
+    Component, Config, Document, EmptyFile, Listeners, document, environment, foreign_formats,
+    include,
 };
 
 /// The kind of a checked file, detected from its content.
@@ -221,27 +221,19 @@ pub(crate) fn deployment_warnings(document: &Document, config: &Config) -> Vec<I
         warnings.push(document.issue(&root.key("listeners").key("admin").key("address"), warning));
     }
     warnings.extend(exposure_warnings(document, config));
-    if let Some(warning) = config.cluster.as_ref().and_then(Cluster::warning) {
-        warnings.push(document.issue(&root.key("cluster").key("tls"), warning));
-    }
     warnings
 }
 
 /// Warnings about unintended exposure.
 fn exposure_warnings(document: &Document, config: &Config) -> Vec<Issue> {
     let section = KeyPath::Root.key("listeners");
-    let edge = section.key("edge");
     if preflight::names_decider(document) {
         // The file of a standalone edge, which has no other listeners.
-        let nodes = config.authorization.table.decided_by.as_deref();
-        let issue = |warning| document.issue(&edge.key("decision_service"), warning);
-        return nodes.and_then(nodes_without_tls).map(issue).into_iter().collect();
+        return Vec::new();
     }
     if document.root.entry("listeners").is_none() && !config.agent.nodes.endpoints.is_empty() {
         // The file of an agent, likewise.
-        let agent = KeyPath::Root.key("agent");
-        let issue = |warning| document.issue(&agent.key("nodes"), warning);
-        return config.agent.warning().map(issue).into_iter().collect();
+        return Vec::new();
     }
     let defaults = &config.listeners;
     let members = config.cluster.iter().flat_map(|cluster| cluster.members.values());

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 
 use ipnet::IpNet;
-use tollgate_edge::Service;
 use tollgate_listen::tls::ClientAuth;
 
 use super::Listeners;
@@ -102,17 +101,6 @@ impl Listeners {
         let decide = self.decide.is_some() || self.decide_socket.is_some();
         !decide && self.http.is_none() && self.edge.is_none()
     }
-}
-
-/// A warning if an edge sends its clients' credentials to remote `nodes` in plaintext.
-pub fn nodes_without_tls(nodes: &Service) -> Option<String> {
-    let endpoint = nodes.endpoints.iter().find(|endpoint| !is_local(endpoint))?;
-    nodes.tls.is_none().then(|| {
-        format!(
-            "the edge calls the node at {endpoint} without TLS, so client credentials are sent in \
-             plaintext; set `listeners.edge.decision_service` to an upstream with `tls`"
-        )
-    })
 }
 
 /// Whether `address`, a host and a port, is on this machine.

@@ -73,21 +73,6 @@ fn a_node_without_callers_serves_nobody() {
 }
 
 #[test]
-fn plaintext_remote_nodes_cause_warning() {
-    for (address, has_warning) in [
-        ("127.0.0.1:8081", false),
-        ("localhost:8081", false),
-        ("[::1]:8081", false),
-        ("10.0.0.5:8081", true),
-        ("node.example:8081", true),
-    ] {
-        let warning = nodes_without_tls(&Service::new("nodes", [address.into()]));
-        assert_eq!(warning.is_some(), has_warning, "{address}");
-        assert!(warning.is_none_or(|text| text.contains(address)));
-    }
-}
-
-#[test]
 fn billed_limit_beyond_loopback_is_reported() {
     let count = |limit: &str, rest: &str| {
         let text = format!("limits: {{a: {{by: [client], limit: 1, {limit}}}}}\n{rest}");

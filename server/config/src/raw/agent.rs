@@ -16,8 +16,10 @@ section! {
         /// The agent uses one of the nearest nodes at a time. It switches if that node drains, does
         /// not respond or has lost its cluster.
         pub(crate) nodes: Vec<String>,
-        /// TLS to the nodes. `{}` verifies them with the system's CAs. Without this section, the
-        /// agent uses plaintext. Default: none.
+        /// TLS to the nodes. `{}` verifies them with the system's CAs. Default: none.
+        ///
+        /// Without this section, `cluster.secret` encrypts the calls. A file with neither must write a
+        /// node on another machine as `http://HOST:PORT`, which asks for plaintext.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[cfg_attr(test, schemars(with = "RawUpstreamTls"))]
         pub(crate) tls: Option<RawUpstreamTls>,

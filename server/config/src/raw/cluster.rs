@@ -32,13 +32,16 @@ pub(crate) struct RawCluster {
     /// The path is relative to this file, and trailing newlines are ignored. A literal secret is
     /// rejected.
     ///
-    /// With a list of two, a process presents the first and accepts both. See
+    /// Members prove the secret by TLS 1.3 without sending it, and all their traffic is encrypted.
+    /// Whoever records a handshake can test guesses, so generate it with `openssl rand -hex 32`.
+    ///
+    /// With a list of two, a process calls with the first and accepts both. See
     /// `docs/operations/cluster.md#change-the-secret-tls-or-the-ca`.
     pub(crate) secret: RawSecrets,
-    /// Mutual TLS 1.3 between members. Without it, the secret and all counters are sent in
-    /// plaintext.
+    /// Certificates that members need besides the secret. Their traffic is encrypted without them
+    /// too.
     ///
-    /// Set all three files on every member. A running cluster also needs `plaintext` to turn TLS
+    /// Set all three files on every member. A running cluster also needs `plaintext` to turn them
     /// on.
     ///
     /// Paths are relative to this file. Changed files are reloaded within seconds and apply to new
@@ -181,7 +184,7 @@ pub(crate) enum RawDurability {
     Disk,
 }
 
-/// Mutual TLS between members.
+/// The members' certificates.
 #[derive(Default, Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
@@ -199,15 +202,15 @@ pub(crate) struct RawClusterTls {
     ///
     /// See `docs/operations/cluster.md#tls-between-nodes`.
     pub(crate) ca: String,
-    /// Use of plaintext while a running cluster turns TLS on: `send`, `accept` or `refuse`.
-    /// Default: `refuse`.
+    /// Use of connections without certificates, while a running cluster turns `cluster.tls` on:
+    /// `send`, `accept` or `refuse`. Default: `refuse`.
     ///
-    /// With `send`, a member connects in plaintext, and with `accept` by TLS. With either, it accepts
-    /// both. See `docs/operations/cluster.md#change-the-secret-tls-or-the-ca`.
+    /// With `send`, a member connects without its certificate, and with `accept` with it. With either,
+    /// it accepts both. The secret encrypts these connections too, in spite of the key's name. See `docs/operations/cluster.md#change-the-secret-tls-or-the-ca`.
     pub(crate) plaintext: RawPlaintext,
 }
 
-/// What a member with a certificate still does in plaintext.
+/// What a member with a certificate still does without it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]

@@ -88,7 +88,10 @@ pub(crate) struct RawEdgeListener {
     /// and have `protocol: http2`. Default: none.
     ///
     /// Without it, the edge calls the members in `cluster` with a timeout of 2s. That works only if
-    /// their gRPC listeners use plaintext TCP. `tollgate serve` always decides locally.
+    /// their gRPC listeners use TCP without `tls`. `tollgate serve` always decides locally.
+    ///
+    /// Calls are encrypted by the upstream's `tls`, or else by `cluster.secret`. A file with neither
+    /// must write a node on another machine as `http://HOST:PORT`, which asks for plaintext.
     ///
     /// Default timeouts grow with the round trip to the nodes. A `connect_timeout` or `timeout`
     /// that the upstream sets applies unchanged. An attempt gets at most half of `timeout`.

@@ -10,6 +10,7 @@ use super::endpoints::Endpoints;
 use super::listeners::{
     certificate_header, listener_address, networks, refuse_overlap, socket_path,
 };
+use super::node_links::{self, Credentials};
 use super::secret::{check_reference, resolve_token};
 use super::upstreams::upstream_tls;
 use super::{Field, Inputs};
@@ -23,22 +24,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_250);
 
 pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) -> Agent {
     let section = root.key("agent");
-    let Endpoints { addresses, tls } = match raw.nodes.is_empty() {
-        true => Endpoints { addresses: Vec::new(), tls: raw.tls.clone() },
-        false => Endpoints::new(
-            &section.key("nodes"),
-            &raw.nodes,
-            raw.tls.as_ref(),
-            Component::Agent,
-            inputs,
-        ),
-    };
-    let mut nodes = Service::new("nodes", addresses);
-    nodes.protocol = Protocol::Http2;
-    nodes.response_timeout = 2 * ATTEMPT_TIMEOUT;
-    nodes.tls = tls
-        .as_ref()
-        .and_then(|tls| upstream_tls(&section.key("tls"), tls, Protocol::Http2, inputs));
+    let nodes = nodes(&section, raw, inputs);
     let address =
         loopback_address(&section, &raw.address, "use `127.0.0.1:8081`, or `agent.socket`");
     let admin = listener_address(&section.key("admin"), &raw.admin.address);
@@ -66,6 +52,26 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) ->
         grants_leases: raw.grant_leases,
         staleness_max: (!staleness_max.is_zero()).then_some(staleness_max),
     }
+}
+
+fn nodes(section: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) -> Service {
+    let list = section.key("nodes");
+    let endpoints = if raw.nodes.is_empty() {
+        Endpoints { addresses: Vec::new(), tls: raw.tls.clone(), asks_for_plaintext: false }
+    } else {
+        Endpoints::new(&list, &raw.nodes, raw.tls.as_ref(), Component::Agent, inputs)
+    };
+    let mut nodes = Service::new("nodes", endpoints.addresses.clone());
+    nodes.protocol = Protocol::Http2;
+    nodes.response_timeout = 2 * ATTEMPT_TIMEOUT;
+    if let Some(tls) = &endpoints.tls {
+        nodes.tls = upstream_tls(&section.key("tls"), tls, Protocol::Http2, inputs);
+    } else {
+        let secret_tls = inputs.secret_tls.as_ref();
+        let credentials = Credentials { secret_tls, has_token: !raw.token.is_empty() };
+        nodes.tls = node_links::default_tls(&list, &endpoints, &credentials, "agent.tls");
+    }
+    nodes
 }
 
 fn agent_http(section: &Field<'_>, raw: &RawAgent) -> AgentHttp {

@@ -245,14 +245,17 @@ fn cluster_tls(section: &Field<'_>, raw: &raw::RawClusterTls, base_dir: &Path) -
 fn plaintext(field: &Field<'_>, raw: &raw::RawClusterTls) -> Plaintext {
     let (plaintext, verb, next) = match raw.plaintext {
         raw::RawPlaintext::Refuse => return Plaintext::Refuse,
-        raw::RawPlaintext::Send => (Plaintext::Send, "sends", "set `plaintext: accept`"),
+        raw::RawPlaintext::Send => (Plaintext::Send, "makes", "set `plaintext: accept`"),
         raw::RawPlaintext::Accept => (Plaintext::Accept, "accepts", "remove `plaintext`"),
     };
     if raw.cert.is_empty() {
         field.requires("cluster.tls.cert");
     } else {
         field.warn(
-            format!("the change to TLS is unfinished: this member still {verb} plaintext"),
+            format!(
+                "the change to certificates is unfinished: this member still {verb} connections \
+                 that prove only the secret"
+            ),
             format!("once all members run with this setting, {next} and restart each"),
         );
     }

@@ -219,21 +219,6 @@ fn unusable_certificate_error_names_setting() {
 }
 
 #[test]
-fn plaintext_remote_members_cause_warning() {
-    let warning = |addresses: [&str; 3]| {
-        let [a, b, c] = addresses;
-        let members =
-            format!("a: {{address: '{a}'}}, b: {{address: '{b}'}}, c: {{address: '{c}'}}");
-        let text = format!("cluster: {{members: {{{members}}}, secret: '${{file:secret}}'}}");
-        read(&text).unwrap().cluster.unwrap().warning()
-    };
-    assert_eq!(warning(["127.0.0.1:1", "[::1]:2", "localhost:3"]), None);
-    let message = warning(["127.0.0.1:1", "[::1]:2", "c.internal:3"]).unwrap();
-    assert!(message.contains("c.internal:3") && message.contains("cluster.tls"), "{message}");
-    assert!(warning(["127.0.0.1:1", "10.0.0.1:2", "localhost:3"]).is_some());
-}
-
-#[test]
 fn edge_skips_members_without_decide_listener() {
     let has_nodes = |decide: &str| {
         let members = "a: {address: 'a.internal:1'}, b: {address: 'b.internal:1'}, \

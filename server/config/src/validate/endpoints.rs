@@ -20,6 +20,8 @@ pub(super) struct Endpoints {
     pub(super) addresses: Vec<Arc<str>>,
     /// The configured settings, or the defaults if the endpoints are `https` URLs.
     pub(super) tls: Option<RawUpstreamTls>,
+    /// Whether each endpoint is written with `http://`.
+    pub(super) asks_for_plaintext: bool,
 }
 
 impl Endpoints {
@@ -35,6 +37,7 @@ impl Endpoints {
         }
         let fits = field.check_len(raw.len(), ENDPOINTS_MAX);
         let (mut addresses, mut uses_tls) = (Vec::new(), tls.map(|_| true));
+        let mut asks_for_plaintext = true;
         for (item, text) in field.items(raw).filter(|_| fits) {
             let Some(text) = inputs.expand_setting(&item, text, needed_by) else { continue };
             let (address, is_https) = match parse(&text) {
@@ -62,9 +65,11 @@ impl Endpoints {
                 };
                 item.error_with_help(message, Some(help));
             }
+            asks_for_plaintext &= is_https == Some(false);
             addresses.push(address.into());
         }
-        Self { addresses, tls: (uses_tls == Some(true)).then(|| tls.cloned().unwrap_or_default()) }
+        let tls = (uses_tls == Some(true)).then(|| tls.cloned().unwrap_or_default());
+        Self { addresses, tls, asks_for_plaintext }
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use tollgate_core::route::PathPattern;
-use tollgate_edge::HeaderTemplate;
+use tollgate_edge::{HeaderTemplate, UpstreamTls};
 use tollgate_listen::secret_permissions;
 use tollgate_listen::tls::Trust;
 
@@ -47,6 +47,8 @@ pub(super) struct Inputs {
     pub(super) key_files: Vec<PathBuf>,
     /// The system's CAs, which all upstreams share.
     pub(super) system_cas: Option<Arc<Trust>>,
+    /// TLS to the members by `cluster.secret`, if the file has that.
+    pub(super) secret_tls: Option<UpstreamTls>,
     /// Each reference is read once, so that all its uses agree.
     values: BTreeMap<String, Result<String, String>>,
     inserted_bytes: usize,

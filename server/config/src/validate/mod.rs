@@ -26,6 +26,7 @@ mod limits;
 mod listeners;
 mod long_term;
 mod loops;
+mod node_links;
 mod placement;
 mod plans;
 mod renames;
@@ -161,6 +162,10 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     let renames = Arc::new(renames::validate(root, raw));
     let limits = limits::validate(root, raw, &renames.limits, bounds.entries_max, inputs);
     long_term::warn_of_volatile_months(root, raw);
+    let cluster = cluster::validate(root, &raw.cluster, &inputs.base_dir);
+    if let Some(cluster) = &cluster {
+        inputs.secret_tls = node_links::secret_tls(&root.key("cluster").key("secret"), cluster);
+    }
     let authorization =
         Arc::new(authorization::validate(root, raw, &limits, renames, &listeners, inputs));
     Config {
@@ -169,7 +174,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         ledger: ledger(root, &raw.counter_store),
         telemetry: telemetry::validate(root, &raw.telemetry, &listeners),
         listeners,
-        cluster: cluster::validate(root, &raw.cluster, &inputs.base_dir),
+        cluster,
         agent: agent::validate(root, &raw.agent, inputs),
         feature_level_max: cluster::level_max(&raw.cluster),
         ratelimit_files: ratelimit_files(root, &raw.ratelimit_files, &inputs.base_dir),

@@ -39,7 +39,7 @@ pub(super) fn validate(
     rules: &RuleTable,
     inputs: &mut Inputs,
 ) -> (RouteTable, Arc<[Rollout]>) {
-    let services = services(root, &raw.upstreams, inputs);
+    let services = services(root, &raw.upstreams, &raw.listeners.edge, inputs);
     let rollouts = rollouts(root, raw, &services);
     let section = root.key("routes");
     let by_route = routes.chunk_by(|(_, one), (_, other)| Arc::ptr_eq(one, other));
@@ -92,7 +92,7 @@ pub(super) fn validate(
         // Unreachable routes were already reported.
         routes: Routes::new(all).unwrap_or_default(),
         proxies: proxies(&edge, &raw.listeners.edge),
-        decided_by: decided_by(&edge.key("decision_service"), raw, &services),
+        decided_by: decided_by(&edge.key("decision_service"), raw, &services, inputs),
         decision_timeouts: explicit_timeouts(root, &raw.listeners.edge.decision_service),
         services: services.into_values().collect(),
         rollouts: rollouts.edge,
@@ -183,10 +183,17 @@ fn warn_of_forwarding_keys(upstream: &Field<'_>, service: &Service) {
 }
 
 /// The service that a standalone edge calls for decisions.
-fn decided_by(field: &Field<'_>, raw: &RawConfig, services: &Services) -> Option<Arc<Service>> {
+fn decided_by(
+    field: &Field<'_>,
+    raw: &RawConfig,
+    services: &Services,
+    inputs: &Inputs,
+) -> Option<Arc<Service>> {
     let name = &raw.listeners.edge.decision_service;
     if name.is_empty() {
-        return cluster_service(raw).map(Arc::new);
+        let mut members = cluster_service(raw)?;
+        members.tls.clone_from(&inputs.secret_tls);
+        return Some(Arc::new(members));
     }
     let service = find_service(field, name, services)?;
     warn_of_forwarding_keys(&field.section("upstreams").key(name), &service);
@@ -210,7 +217,7 @@ pub(super) fn client_from(raw: &RawEdgeListener) -> ClientFrom {
     }
 }
 
-/// The cluster members' decide listeners, if they are plaintext. Invalid addresses are reported
+/// The cluster members' decide listeners, if they have no certificates. Invalid addresses are reported
 /// elsewhere.
 fn cluster_service(raw: &RawConfig) -> Option<Service> {
     let decide = &raw.listeners.grpc;

@@ -14,14 +14,15 @@ use tollgate_listen::tls::{ClientTls, KeyPairFiles};
 use super::actions::{editable_header, host_header};
 use super::authorization::check_name;
 use super::endpoints::Endpoints;
+use super::node_links::{self, Credentials};
 use super::traffic::{breaker_config, outlier_detection, status_set};
 use super::{Field, Inputs, is_header_name, sticky_cookie};
 use crate::Component;
 use crate::quantity::Timeout;
 use crate::raw::lengths::{HEALTH_HEADERS_MAX, HEALTH_STATUSES_MAX, UPSTREAMS_MAX};
 use crate::raw::{
-    Ranged, RawBalance, RawHealthCheck, RawHealthCheckKind, RawProtocol, RawUpstream,
-    RawUpstreamTls,
+    Ranged, RawBalance, RawEdgeListener, RawHealthCheck, RawHealthCheckKind, RawProtocol,
+    RawUpstream, RawUpstreamTls,
 };
 
 /// How long past the response timeout a probe's result is awaited.
@@ -36,6 +37,7 @@ pub(super) type Services = BTreeMap<String, Arc<Service>>;
 pub(super) fn services(
     root: &Field<'_>,
     raw: &BTreeMap<String, RawUpstream>,
+    edge: &RawEdgeListener,
     inputs: &mut Inputs,
 ) -> Services {
     let section = root.key("upstreams");
@@ -45,26 +47,37 @@ pub(super) fn services(
     let service = |(name, upstream): (&String, &RawUpstream)| {
         let field = section.key(name);
         check_name(&field, name);
-        (name.clone(), Arc::new(build_service(&field, name, upstream, inputs)))
+        let list = field.key("endpoints");
+        let tls = upstream.tls.as_ref();
+        let endpoints = Endpoints::new(&list, &upstream.endpoints, tls, Component::Edge, inputs);
+        let mut service = build_service(&field, name, upstream, &endpoints, inputs);
+        if *name == edge.decision_service && endpoints.tls.is_none() {
+            let secret_tls = inputs.secret_tls.as_ref();
+            let credentials =
+                Credentials { secret_tls, has_token: !edge.decision_token.is_empty() };
+            let tls_key = format!("upstreams.{name}.tls");
+            service.tls = node_links::default_tls(&list, &endpoints, &credentials, &tls_key);
+        }
+        (name.clone(), Arc::new(service))
     };
     raw.iter().map(service).collect()
 }
 
-fn build_service(field: &Field<'_>, name: &str, raw: &RawUpstream, inputs: &mut Inputs) -> Service {
-    let Endpoints { addresses, tls } = Endpoints::new(
-        &field.key("endpoints"),
-        &raw.endpoints,
-        raw.tls.as_ref(),
-        Component::Edge,
-        inputs,
-    );
-    let mut service = Service::new(name, addresses);
+fn build_service(
+    field: &Field<'_>,
+    name: &str,
+    raw: &RawUpstream,
+    endpoints: &Endpoints,
+    inputs: &mut Inputs,
+) -> Service {
+    let mut service = Service::new(name, endpoints.addresses.clone());
     service.protocol = match raw.protocol {
         RawProtocol::Http1 => Protocol::Http1,
         RawProtocol::Http2 => Protocol::Http2,
     };
-    service.tls =
-        tls.and_then(|tls| upstream_tls(&field.key("tls"), &tls, service.protocol, inputs));
+    if let Some(tls) = &endpoints.tls {
+        service.tls = upstream_tls(&field.key("tls"), tls, service.protocol, inputs);
+    }
     service.balance = balance(field, raw);
     service.host = host_header(&field.key("host"), &raw.host);
     service.sticky_cookie = raw.sticky_cookie.as_ref().map(|cookie| {

@@ -33,7 +33,7 @@ use crate::budget::MemoryBudget;
 use crate::events::{self, log};
 
 /// How long a handshake may take: a peer that is slower than this is no proxy.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The handshake timeout between the nodes of a cluster.
 pub const PEER_HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -239,7 +239,7 @@ pub enum MaybeTlsStream {
 }
 
 /// The names of both sides, from the handshake.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct HandshakeInfo {
     /// The SANs of the peer's certificate.
     names: Arc<[San]>,

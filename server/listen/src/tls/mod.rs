@@ -7,7 +7,7 @@
 //! by name; `peer_certificate` revalidates them after the handshake; `cluster_peer.rs` is mTLS
 //! between nodes; `handshake_error.rs` describes failed handshakes; `managed.rs` serves a certificate
 //! from an ACME CA; `crl.rs` reads revocations, and `revocation_watch.rs` applies them to open
-//! connections.
+//! connections. `secret.rs` needs no certificates: it derives its keys from the cluster's secret.
 
 mod acceptor;
 mod budgeted_stream;
@@ -21,14 +21,17 @@ mod joined_write;
 mod managed;
 mod peer_certificate;
 pub mod pem;
+mod raw_key_verifier;
 mod revocation_watch;
 mod san;
+mod secret;
 mod settings;
 mod sni;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "a test fixture")]
 pub mod test_certs;
 
+pub use rustls::{AlertDescription as Alert, Error as TlsError};
 pub use tollgate_trust::{DefaultCas, HandshakeError, Trust};
 
 pub use self::acceptor::{MaybeTlsStream, PEER_HANDSHAKE_MAX, Protocol, TlsAcceptor};
@@ -40,4 +43,5 @@ pub use self::managed::{AcmeStatus, Challenge, ManagedCert};
 pub use self::peer_certificate::PeerCertificate;
 pub use self::pem::{KeyPairFiles, PemError};
 pub use self::san::San;
+pub use self::secret::{SecretTls, TLS_HANDSHAKE};
 pub use self::settings::{ClientAuth, ClientCertPolicy, Tls};

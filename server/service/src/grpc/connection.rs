@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tollgate_edge::MergingStream;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::drain::{CloseTriggers, ConnectionAge, unless_drained, until_drained};
-use tollgate_listen::tls::TlsAcceptor;
+use tollgate_listen::tls::{SecretTls, TlsAcceptor};
 use tollgate_registry::access::Gate;
 use tollgate_runtime::connections::Connection;
 use tollgate_runtime::cores::{BoxServe, Serve};
@@ -97,6 +97,8 @@ pub struct GrpcServer {
     pub budget: MemoryBudget,
     /// Performs the TLS handshake, if any.
     pub acceptor: TlsAcceptor,
+    /// Encrypts the calls of processes that have the cluster's secret, if `acceptor` has no certificate.
+    pub secret: Option<SecretTls>,
     /// Maximum connection age.
     pub age: ConnectionAge,
     /// Ends connections once their calls are answered.
@@ -123,10 +125,16 @@ impl Serve for GrpcServer {
         let executor =
             CallExecutor::for_connection(self.budget, bounds.wait_max, Some(peer), handle);
         let gate = self.gate.clone();
+        let secret = self.secret.clone();
+        let budget = self.budget;
         async move {
-            let accepted =
-                unless_drained(acceptor.clone().accept(stream, peer), &shutdown.draining).await;
-            let Some(io) = accepted else { return };
+            let handshake = async {
+                match secret {
+                    Some(secret) => secret.accept_beside_plaintext(stream, budget).await,
+                    None => acceptor.clone().accept(stream, peer).await,
+                }
+            };
+            let Some(io) = unless_drained(handshake, &shutdown.draining).await else { return };
             let origin = io.anonymous_address(peer).map(Origin::from);
             let gate = gate.map(|gate| gate.for_connection(&acceptor, &io, peer));
             let calls = Calls::new(router, executor.clone(), origin, gate);

@@ -92,7 +92,16 @@ pub(super) async fn router(decider: Arc<Decider>, clock: Arc<dyn Clock>) -> Rout
 /// A plaintext server without a drain or a maximum age.
 pub(super) fn server(router: Router, bounds: Http2Bounds, budget: MemoryBudget) -> GrpcServer {
     let (acceptor, age) = (TlsAcceptor::plaintext(), ConnectionAge::UNBOUNDED);
-    GrpcServer { router, gate: None, bounds, budget, acceptor, age, draining: Drain::new().watch() }
+    GrpcServer {
+        router,
+        gate: None,
+        bounds,
+        budget,
+        acceptor,
+        secret: None,
+        age,
+        draining: Drain::new().watch(),
+    }
 }
 
 /// A message with gRPC's prefix.
