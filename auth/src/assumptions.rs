@@ -1,6 +1,7 @@
 //! What stands in for a request's credentials, and for the parts of it that a log lacks.
 //!
-//! Only `explain`, `test` and `replay` make assumptions. No request can carry one.
+//! Only `explain`, `test`, `replay` and the recheck of an allowed request make assumptions. No
+//! request can carry one.
 
 use std::sync::Arc;
 
@@ -17,6 +18,16 @@ pub struct Assumptions {
     pub credentials: Vec<Identity>,
     /// Present if the request comes from an access log.
     pub logged: Option<LoggedRequest>,
+    /// Present if the request was allowed before: the credentials that it had.
+    pub confirmed: Option<Vec<ConfirmedCredential>>,
+}
+
+/// A credential of an allowed request, as the present providers see it.
+#[derive(Clone, Debug)]
+pub struct ConfirmedCredential {
+    /// The index of each provider that accepts it, and the identity that it has there. The provider
+    /// that first accepted it comes first.
+    pub(crate) by_provider: Vec<(usize, Arc<Identity>)>,
 }
 
 /// The parts of a request that its line in an access log has, and what the line says of the others.

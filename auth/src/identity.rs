@@ -12,7 +12,7 @@ use std::time::Duration;
 
 pub use self::certificate::CertificateProof;
 pub use self::client::{Client, ClientStore};
-pub use self::proof::{OpaqueToken, Proof, TokenProof};
+pub use self::proof::{DecodedProof, OpaqueToken, Proof, TokenProof};
 use crate::claim::{Claims, ValueError};
 
 /// Notes on an API key or a client, by name.

@@ -39,22 +39,23 @@ pub use self::api_key::{
     ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, KeySecret, KeyStatus, Minute,
     PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SECRETS_MAX, SecretHash, TEXT_BYTES_MAX,
 };
-pub use self::assumptions::{Assumptions, LoggedRequest};
+pub use self::assumptions::{Assumptions, ConfirmedCredential, LoggedRequest};
 pub use self::authn_result::{AuthnResult, CredentialError};
 pub use self::authorizer::{
-    AuthVerdict, Authorized, Authorizer, EdgeGuards, HttpProvider, OTHER_PATH_KEY, Provider,
-    ProviderKind, ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
+    AuthVerdict, Authorized, Authorizer, EdgeGuards, HttpProvider, KEPT_HEADERS_KEY,
+    OTHER_PATH_KEY, Provider, ProviderKind, ROUTE_KEY, RequestPart, RouteAccess, Rule, RuleTable,
 };
 pub use self::certificate::{
     CertificateField, CertificateNames, CertificateSettings, CertificateSource, Certificates,
-    Fingerprint, NameKind, NamePart, TrustedNameError, XfccElement, XfccKey, encode_certificate,
+    Fingerprint, NameKind, NamePart, TrustedNameError, XfccElement, XfccKey, certificate_expiry,
+    encode_certificate,
 };
 pub use self::claim::{Claims, ValueError, has_stray_bracket};
 pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{
-    CertificateProof, ClaimedQuota, Client, ClientStore, Identity, IdentityField, KeyQuota, Labels,
-    OpaqueToken, Proof, QuotaOverride, TokenProof, UnusableClaim,
+    CertificateProof, ClaimedQuota, Client, ClientStore, DecodedProof, Identity, IdentityField,
+    KeyQuota, Labels, OpaqueToken, Proof, QuotaOverride, TokenProof, UnusableClaim,
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{

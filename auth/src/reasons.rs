@@ -77,6 +77,12 @@ declare_errors! {
         UNREADABLE_CREDENTIAL = 400 "unreadable_credential",
         /// A header in which the proxy describes the request is not UTF-8.
         UNREADABLE_HEADER = 400 "unreadable_header",
+        /// The client certificate of an open stream has expired. Connect with a renewed one.
+        CERTIFICATE_EXPIRED = 401 "certificate_expired",
+        /// The provider that accepted the credential was removed, or no longer trusts its key,
+        /// audience, tenant or name. This ends open requests, and denies those that an older file
+        /// of a standalone edge or an agent allows.
+        REMOVED_PROVIDER = 401 "removed_provider",
         /// The client certificate has no name that matches the provider's `trust`.
         CERTIFICATE_NOT_TRUSTED = 401 "certificate_not_trusted",
         /// The client certificate has no URI, DNS name or subject.
@@ -206,8 +212,8 @@ declare_errors! {
         /// The node's API keys are not loaded, or older than `authorization.max_staleness`. Check
         /// `tollgate cluster status`.
         STALE_KEYS = 503 "stale_keys",
-        /// The node may have missed revocations: it was removed, or exceeds
-        /// `authorization.max_staleness` with `strict_revocation`. Check `tollgate cluster status`.
+        /// The node may have missed revocations and blocks: it was removed, or has had no contact
+        /// with its cluster for `authorization.max_staleness`. Check `tollgate cluster status`.
         STALE_REVOCATIONS = 503 "stale_revocations",
         /// Envoy's ext_proc filter is misconfigured. The message says what to change.
         EXT_PROC_SETTINGS = 503 "ext_proc_settings",

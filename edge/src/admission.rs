@@ -71,7 +71,7 @@ impl<D: Decide> Edge<D> {
             out_of_line(|| self.decide_in_turn(&state, ctx, parts, exchange)).await?
         };
         // Before the wait, so that a queued request can be ended too.
-        exchange.start_watch(&mut verdict, ctx);
+        exchange.start_watch(&mut verdict, ctx, &parts.headers, Some(&state.body));
         let delay = state.delay.get();
         exchange.record.limits = state.applied.take();
         let meter = state.completion.take().map(|it| Meter::new(it, admission.response.as_ref()));

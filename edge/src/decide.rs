@@ -17,9 +17,9 @@ use tollgate_core::path::NormalizedPath;
 use crate::access_record::LoggedCaller;
 use crate::body_reader::BodyReading;
 use crate::meter::Completion;
+use crate::open_request::OpenRequest;
 use crate::request_trace::RequestTrace;
 use crate::upstream::Caller;
-use crate::watch::OpenRequest;
 use crate::{Route, RouteTable};
 
 /// Decides about requests. A clone is another handle to the same.

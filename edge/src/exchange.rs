@@ -38,6 +38,7 @@ use crate::http2_request::validate_headers;
 use crate::meter::Meter;
 use crate::parking::WarmSlots;
 use crate::proxies::ClientSource;
+use crate::recheck::response_kind;
 use crate::request_context::{self, NO_HOST, RequestContext, check_method, routing_host};
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
 use crate::route_table::{Route, RouteTable};
@@ -185,6 +186,7 @@ impl<D: Decide> Edge<D> {
         if let Some(meter) = meter.as_ref().filter(|meter| meter.is_local()) {
             ResponseBody::attach_meter(&mut response, meter);
         }
+        watch.response.set(response_kind(&response, meter.as_deref()));
         response.headers_mut().insert(REQUEST_ID, record.id.clone());
         *response.version_mut() = response_version(record.version, response.body());
         if record.reason.is_empty() {

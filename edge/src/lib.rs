@@ -48,6 +48,7 @@ mod leg_template;
 mod meter;
 mod mirror;
 mod offline;
+mod open_request;
 mod origin;
 mod parameter_name;
 mod parking;
@@ -104,6 +105,7 @@ pub use self::headers::forwarded::parse_address;
 pub use self::headers::protected::ProtectedHeaders;
 pub use self::leg_template::{LegTarget, LegTargetError};
 pub use self::meter::{Completion, Meter};
+pub use self::open_request::{KeptHeaders, OpenRequest, RequestCopy, ResponseKind};
 pub use self::origin::Origin;
 pub use self::prompt_reader::PromptReader;
 pub use self::protocol::Protocol;
@@ -132,4 +134,3 @@ pub use self::upstream::{
     Balance, Decoded, EndpointHandle, EndpointStatus, HealthCheck, HealthCheckKind, NoResponse,
     ResponseDecoder, ResponseError, RetryOn, RouteBreaker, Service, StandIn, UpstreamTls,
 };
-pub use self::watch::OpenRequest;

@@ -109,6 +109,10 @@ impl Meter {
         self.selection.as_ref()?.usage
     }
 
+    pub(crate) fn has_estimates(&self) -> bool {
+        self.state.borrow().completion.as_ref().is_some_and(|it| it.has_estimates())
+    }
+
     pub(crate) fn set_prompt(&self, prompt: Prompt) {
         self.state.borrow_mut().response.prompt = Some(prompt);
     }

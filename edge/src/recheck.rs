@@ -1,16 +1,25 @@
 //! Asks the decider again about the requests that last, and ends those whose access was withdrawn.
 
+use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue, Response};
+use http_body::Body as _;
 use tokio_util::task::TaskTracker;
 
+use crate::body_reader::BodyReading;
 use crate::cut_off;
 use crate::decide::{Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange};
+use crate::meter::Meter;
+use crate::open_request::{KeptHeaders, OpenRequest, ResponseKind};
+use crate::response::ResponseBody;
+use crate::route_table::RouteTable;
 use crate::routing::RoutedRequest;
-use crate::watch::{OpenRequest, Watch};
+use crate::watch::{RequestDetails, Watch, WatchedRequest};
 
 /// The pause between rechecks, and the least age of a request that is checked. Several fit into
 /// 30 s, because one may go to a failing node.
@@ -34,7 +43,7 @@ impl<D: Decide> Edge<D> {
                 tokio::time::sleep(RECHECK_INTERVAL).await;
                 let Some(edge) = edge.upgrade() else { return };
                 cut_off::forget_aborted();
-                let (requests, watches) = edge.watches.lasting();
+                let (requests, watches) = edge.watches.lasting(edge.clock.monotonic());
                 let batches = requests.chunks(RECHECKS_MAX).zip(watches.chunks(RECHECKS_MAX));
                 let recheck = |(requests, watches)| edge.recheck(requests, watches);
                 stream::iter(batches).for_each_concurrent(CALLS_MAX, recheck).await;
@@ -58,18 +67,60 @@ impl<D: Decide> Edge<D> {
     }
 }
 
-impl<S> Exchange<'_, S> {
+impl<S: Deref<Target = RouteTable>> Exchange<'_, S> {
     /// Shows the request to the rechecks and records its caller, if it is allowed.
     #[inline]
-    pub(crate) fn start_watch(&mut self, verdict: &mut EdgeVerdict, ctx: &RoutedRequest<'_>) {
+    pub(crate) fn start_watch(
+        &mut self,
+        verdict: &mut EdgeVerdict,
+        ctx: &RoutedRequest<'_>,
+        headers: &HeaderMap,
+        body: Option<&BodyReading>,
+    ) {
         let EdgeVerdict::Allowed(allowed) = verdict else { return };
         if allowed.logged.is_some() {
             self.record.caller = allowed.logged.take();
         }
-        self.watch.start(OpenRequest {
+        let kept = &self.snapshot.kept_headers;
+        let has_details = !kept.is_empty()
+            || ctx.downstream.whole_certificate.is_some()
+            || body.is_some_and(|body| body.entries().next().is_some());
+        let request = WatchedRequest {
             proof: allowed.proof.take(),
             address: ctx.client,
+            started: self.record.started,
             closes_on_expiry: ctx.route.closes_on_expiry,
-        });
+            fails_open: ctx.route.fails_open,
+            details: has_details.then(|| copy_details(kept, ctx, headers, body)),
+        };
+        self.watch.start(request, ctx);
     }
+}
+
+#[inline(never)]
+fn copy_details(
+    kept: &KeptHeaders,
+    ctx: &RoutedRequest<'_>,
+    headers: &HeaderMap,
+    body: Option<&BodyReading>,
+) -> Box<RequestDetails> {
+    let entries = body.into_iter().flat_map(BodyReading::entries);
+    Box::new(RequestDetails {
+        certificate: ctx.downstream.whole_certificate.clone(),
+        headers: kept.copy(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()))),
+        header_names: kept.list.clone(),
+        body: entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+    })
+}
+
+#[inline]
+pub(crate) fn response_kind(
+    response: &Response<ResponseBody>,
+    meter: Option<&Meter>,
+) -> ResponseKind {
+    if response.body().size_hint().exact().is_some() || meter.is_some_and(Meter::has_estimates) {
+        return ResponseKind::Finite;
+    }
+    let content_type = response.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes);
+    ResponseKind::of_unsized(content_type.unwrap_or_default())
 }

@@ -113,7 +113,7 @@ impl<D: Decide> Edge<D> {
             Some(it) => out_of_line(|| self.admit(it, ctx, &mut parts, &mut exchange)).await?,
         };
         if ctx.route.admission.is_none() {
-            exchange.start_watch(&mut verdict, ctx);
+            exchange.start_watch(&mut verdict, ctx, &parts.headers, None);
         }
         if let Some(trace) = &exchange.record.trace {
             let allowed =

@@ -11,27 +11,45 @@ use std::sync::Arc;
 use http::{HeaderValue, StatusCode};
 use tokio::task::AbortHandle;
 use tollgate_core::error_code::ErrorCode;
+use tollgate_core::time::Monotonic;
 use tollgate_runtime::connections::Connection;
 
 use crate::access_record::AccessRecord;
 use crate::cut_off;
+use crate::open_request::{OpenRequest, RequestCopy, ResponseKind};
+use crate::routing::RoutedRequest;
 
-/// An allowed request that has not ended.
-#[derive(Clone, Debug)]
-pub struct OpenRequest {
-    /// Its [`Allowed::proof`](crate::Allowed::proof).
-    pub proof: Option<Arc<dyn Any + Send + Sync>>,
-    /// The client address, resolved through trusted proxies.
-    pub address: Option<IpAddr>,
-    /// Whether the request ends when its token expires.
-    pub closes_on_expiry: bool,
+/// The most memory that an idle watch keeps for the next request's line.
+const LINE_BYTES_KEPT: usize = 512;
+
+/// An allowed request, in the form that is cheapest to make.
+pub(crate) struct WatchedRequest {
+    pub(crate) proof: Option<Arc<dyn Any + Send + Sync>>,
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) started: Monotonic,
+    pub(crate) closes_on_expiry: Option<bool>,
+    pub(crate) fails_open: bool,
+    /// Present if the request has any of them.
+    pub(crate) details: Option<Box<RequestDetails>>,
+}
+
+/// The parts that few requests need for a recheck.
+#[derive(Clone, Default)]
+pub(crate) struct RequestDetails {
+    pub(crate) certificate: Option<Arc<str>>,
+    pub(crate) headers: Vec<(String, Vec<u8>)>,
+    pub(crate) header_names: Option<Arc<str>>,
+    pub(crate) body: Vec<(String, String)>,
 }
 
 /// Follows one request at a time.
 #[derive(Default)]
 pub(crate) struct Watch {
     /// Present from the decision to the request's end.
-    request: Cell<Option<OpenRequest>>,
+    request: RefCell<Option<WatchedRequest>>,
+    /// Its method, host, target and route, with a space after each but the last.
+    line: RefCell<String>,
+    pub(crate) response: Cell<ResponseKind>,
     /// Whether the request was open at the last recheck.
     is_lasting: Cell<bool>,
     /// Why the request was cut off.
@@ -57,9 +75,23 @@ pub(crate) struct WatchList(RefCell<Vec<Weak<Watch>>>);
 
 impl Watch {
     #[inline]
-    pub(crate) fn start(&self, request: OpenRequest) {
+    pub(crate) fn start(&self, request: WatchedRequest, ctx: &RoutedRequest<'_>) {
         self.is_lasting.set(false);
-        self.request.set(Some(request));
+        self.response.set(ResponseKind::Finite);
+        self.request.replace(Some(request));
+        let mut line = self.line.borrow_mut();
+        line.clear();
+        line.push_str(ctx.method.as_str());
+        line.push(' ');
+        line.push_str(ctx.host);
+        line.push(' ');
+        line.push_str(&ctx.path.path);
+        if let Some(query) = ctx.path.query {
+            line.push('?');
+            line.push_str(query);
+        }
+        line.push(' ');
+        line.push_str(&ctx.route.id);
     }
 
     /// Notes that only this task serves the request from now on.
@@ -76,10 +108,14 @@ impl Watch {
         if let Some(reason) = self.reason.take() {
             record.reason = reason.name();
         } else if record.status == StatusCode::SWITCHING_PROTOCOLS {
+            self.response.set(ResponseKind::Stream);
             return self.keep_handshake(record);
         }
-        self.request.set(None);
+        self.request.take();
         self.task.set(None);
+        if self.line.borrow().capacity() > LINE_BYTES_KEPT {
+            self.line.take();
+        }
     }
 
     /// Ends the request, if it is still open. Returns the record of a WebSocket's handshake.
@@ -93,10 +129,38 @@ impl Watch {
     }
 
     /// The request, if it was also open at the previous call.
-    fn lasting_request(&self) -> Option<OpenRequest> {
-        let request = self.request.take();
-        self.request.set(request.clone());
-        request.filter(|_| self.is_lasting.replace(true))
+    fn lasting_request(&self, now: Monotonic) -> Option<OpenRequest> {
+        let request = self.request.borrow();
+        let request = request.as_ref()?;
+        if !self.is_lasting.replace(true) {
+            return None;
+        }
+        let details = match &request.details {
+            Some(details) => RequestDetails::clone(details),
+            None => RequestDetails { header_names: Some("".into()), ..RequestDetails::default() },
+        };
+        let line = self.line.borrow();
+        let mut words = line.splitn(4, ' ').map(str::to_owned);
+        let copy = RequestCopy {
+            method: words.next()?,
+            host: words.next()?,
+            target: words.next()?,
+            route: words.next()?,
+            headers: details.headers,
+            header_names: details.header_names,
+            context: details.body,
+        };
+        let age = now.since(request.started);
+        let is_stream = self.response.get().is_stream(age);
+        Some(OpenRequest {
+            proof: request.proof.clone(),
+            address: request.address,
+            certificate: details.certificate,
+            copy,
+            age,
+            closes_on_expiry: request.closes_on_expiry.unwrap_or(is_stream),
+            closes_in_outage: is_stream && !request.fails_open,
+        })
     }
 
     #[cold]
@@ -154,11 +218,11 @@ impl WatchPool {
 
 impl WatchList {
     /// The requests that were also open at the previous call, and their watches.
-    pub(crate) fn lasting(&self) -> (Vec<OpenRequest>, Vec<Rc<Watch>>) {
+    pub(crate) fn lasting(&self, now: Monotonic) -> (Vec<OpenRequest>, Vec<Rc<Watch>>) {
         let mut all = self.0.borrow_mut();
         all.retain(|watch| watch.strong_count() > 0);
         let watches = all.iter().filter_map(Weak::upgrade);
-        watches.filter_map(|watch| Some((watch.lasting_request()?, watch))).unzip()
+        watches.filter_map(|watch| Some((watch.lasting_request(now)?, watch))).unzip()
     }
 
     fn add(&self, connection: &Connection) -> Rc<Watch> {

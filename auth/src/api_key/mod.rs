@@ -28,7 +28,7 @@ pub use self::minute::Minute;
 pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SecretHash};
 use crate::minted::MintedToken;
 use crate::reasons;
-use crate::{AuthRequest, AuthnResult, CredentialError, Unavailable};
+use crate::{AuthRequest, AuthnResult, CredentialError, Identity, Proof, Unavailable};
 
 /// Bytes of a key's text, at most. Those that are made here are shorter.
 pub const TEXT_BYTES_MAX: usize = 1_024;
@@ -148,6 +148,15 @@ impl ApiKeys {
         let identify = |text: &str| self.identify(text, request, now);
         let decoded = basic::key(credentials).map(|key| identify(&key));
         decoded.filter(|it| !it.is_foreign).unwrap_or_else(|| identify(credentials))
+    }
+
+    /// The present identity of the key that has proved `part`, whatever its status; `None` for
+    /// another credential.
+    pub(crate) fn reconfirm(&self, part: &Identity) -> Result<Option<Arc<Identity>>, Unavailable> {
+        let (Proof::Key(tag), Some(id)) = (&part.proof, &part.key) else { return Ok(None) };
+        let entry = self.store.find(id).ok_or(Unavailable(reasons::STALE_KEYS))?;
+        let secret = entry.key.secrets.iter().position(|it| it.hash.tag() == *tag);
+        Ok(Some(entry.identity(&self.settings.provider, secret.unwrap_or_default())))
     }
 
     /// Whether a text is or was an imported key, which must not go to a token's issuer.

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use super::reconfirm::reads_lost_value;
 use super::{Authorizer, RouteAccess, Rule};
 use crate::jwt::JwtError;
 use crate::{
-    Assumptions, AuthnOutcome, AuthnResult, CredentialError, Denial, Identity, Policy, reasons,
+    Assumptions, AuthnOutcome, AuthnResult, CredentialError, Denial, Identity, Policy,
+    PolicyContext, PolicyResult, reasons,
 };
 
 impl Authorizer {
@@ -16,6 +18,9 @@ impl Authorizer {
         rule: &Rule,
         assumed: &Assumptions,
     ) -> Option<Result<Arc<Identity>, Denial>> {
+        if let Some(confirmed) = &assumed.confirmed {
+            return Some(self.confirmed_identity(rule, confirmed));
+        }
         let needs_credential = matches!(rule.access, RouteAccess::Required { .. });
         if let Some(reason) = assumed.logged.as_ref().and_then(|logged| logged.rejection)
             && (needs_credential || reason == reasons::BLOCKED)
@@ -79,11 +84,21 @@ impl Rule {
 }
 
 impl Assumptions {
-    /// Whether a policy has held, by the log; `None` if it can be evaluated.
+    /// The result of a policy that lacks a value; `None` if it can be evaluated.
     #[cold]
-    pub(super) fn logged_result(&self, policy: &Policy, identity: &Identity) -> Option<bool> {
+    pub(super) fn presumed_result(
+        &self,
+        policy: &Policy,
+        context: &PolicyContext<'_>,
+    ) -> Option<PolicyResult> {
+        if self.confirmed.is_some() && reads_lost_value(policy, context.request) {
+            // It can still deny by its other values, such as the caller's roles.
+            let is_undecided = matches!(policy.evaluate(context), PolicyResult::Error(_));
+            return is_undecided.then_some(PolicyResult::Allow);
+        }
         let logged = self.logged.as_ref()?;
-        logged.missing_for_policy(policy, identity)?;
-        Some(logged.refusal.is_none_or(|reason| reason == reasons::SCOPE))
+        logged.missing_for_policy(policy, context.identity)?;
+        let has_held = logged.refusal.is_none_or(|reason| reason == reasons::SCOPE);
+        Some(if has_held { PolicyResult::Allow } else { PolicyResult::Deny })
     }
 }

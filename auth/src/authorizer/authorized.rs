@@ -33,6 +33,11 @@ impl<'a> Authorized<'a> {
         self.fails_open
     }
 
+    /// Whether the route answers with an error status, in place of an upstream.
+    pub fn is_rejected(&self) -> bool {
+        self.rule.edge_guards.rejects
+    }
+
     /// Whether the response lists the caller's quotas.
     pub fn shows_quotas(&self) -> bool {
         self.rule.shows_quotas

@@ -20,7 +20,8 @@ impl Authorizer {
     }
 
     /// Authorizes with these routes and the same-named providers of a newer configuration. Keys and
-    /// revocations are thus always current, except that a removed provider applies as it was.
+    /// revocations are thus always current. A provider that the newer one lacks applies as it was,
+    /// because it may have been renamed: see [`Self::lacks_provider_of`].
     pub fn authorize_with<'a>(
         &'a self,
         newer: &'a Self,

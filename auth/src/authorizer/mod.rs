@@ -25,6 +25,7 @@ mod provider;
 #[cfg(test)]
 mod provider_tests;
 mod readings;
+mod reconfirm;
 mod request_part;
 mod rule;
 #[cfg(test)]
@@ -48,6 +49,7 @@ pub use self::http_provider::HttpProvider;
 pub use self::mounts::OTHER_PATH_KEY;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
+pub use self::reconfirm::KEPT_HEADERS_KEY;
 pub use self::request_part::RequestPart;
 pub use self::rule::{RouteAccess, Rule};
 use self::table::Route;
@@ -199,9 +201,8 @@ impl Authorizer {
         let evaluate = |policy: &Arc<Policy>| evaluate_policy(policy, &context, &readings);
         verdict.shadow = rule.shadow.as_ref().map(evaluate);
         for policy in &rule.allow {
-            let logged = assumed.and_then(|it| it.logged_result(policy, &identity));
-            let of_log = |held| if held { PolicyResult::Allow } else { PolicyResult::Deny };
-            match logged.map_or_else(|| evaluate(policy), of_log) {
+            let presumed = assumed.and_then(|it| it.presumed_result(policy, &context));
+            match presumed.unwrap_or_else(|| evaluate(policy)) {
                 PolicyResult::Allow => {}
                 PolicyResult::Deny => return Err(rule.forbid(&identity, reasons::POLICY)),
                 PolicyResult::Error(reason) => {
@@ -212,7 +213,6 @@ impl Authorizer {
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
         verdict.limits = Cow::Borrowed(&rule.limits);
-        let preferred_version = first.map(|(service, _)| service);
         Ok(Authorized {
             rule,
             route,
@@ -220,7 +220,7 @@ impl Authorizer {
             identity,
             stripped,
             carriers: &self.carriers,
-            preferred_version,
+            preferred_version: first.map(|(service, _)| service),
         })
     }
 

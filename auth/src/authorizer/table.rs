@@ -142,6 +142,22 @@ impl RuleTable {
         &self.routes
     }
 
+    /// The request headers that choose a route or that a policy reads, in lower case; `None` if a
+    /// policy can read any.
+    pub fn deciding_headers(&self) -> Option<BTreeSet<&str>> {
+        let mut names = BTreeSet::new();
+        for route in &self.by_index {
+            names.extend(route.matcher.headers.iter().map(|it| &*it.name));
+            for policy in &route.allow {
+                names.extend(policy.header_names()?.iter().map(|it| &**it));
+                if policy.reads("request.cookies") {
+                    names.insert("cookie");
+                }
+            }
+        }
+        Some(names)
+    }
+
     /// The routes that other routes cover.
     pub fn covered(&self) -> &[CoveredRoute] {
         self.lookalikes.covered()

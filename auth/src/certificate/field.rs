@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::fingerprint::decode;
@@ -59,6 +60,32 @@ impl CertificateField {
             Some(encode_certificate(&der))
         }
     }
+}
+
+impl Identity {
+    /// Whether a certificate has proved it, and has expired. `of_connection` is the end of the
+    /// connection's certificate, of which the proof may have only a fingerprint.
+    pub fn has_expired_certificate(&self, of_connection: Option<Wall>, now: Wall) -> bool {
+        self.parts().any(|part| {
+            let Proof::Certificate(proof) = &part.proof else { return false };
+            let end = match CertificateField::Whole.read(part) {
+                Some(encoded) => certificate_expiry(&encoded),
+                // The connection's certificate is then that of a proxy.
+                None if proof.is_in_header => None,
+                None => of_connection,
+            };
+            end.is_some_and(|end| end <= now)
+        })
+    }
+}
+
+/// The time from which a certificate, in base64 or PEM, is expired.
+pub fn certificate_expiry(encoded: &str) -> Option<Wall> {
+    let der = decode(encoded)?;
+    let (_, parsed) = X509Certificate::from_der(&der).ok()?;
+    // It is valid up to and including this second (RFC 5280 §4.1.2.5).
+    let last = u64::try_from(parsed.validity().not_after.timestamp()).ok()?;
+    Some(Wall::from_nanos(last.saturating_add(1).saturating_mul(NANOS_PER_SECOND)))
 }
 
 /// A certificate's DER in base64, which [`Fingerprint::parse`] reads.

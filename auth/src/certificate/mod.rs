@@ -18,7 +18,7 @@ mod xfcc;
 use std::str;
 use std::sync::Arc;
 
-pub use self::field::{CertificateField, encode_certificate};
+pub use self::field::{CertificateField, certificate_expiry, encode_certificate};
 pub use self::fingerprint::Fingerprint;
 pub use self::names::{CertificateNames, NameKind};
 use self::trusted_name::TrustedName;
@@ -166,6 +166,11 @@ impl Certificates {
         }
     }
 
+    /// Whether it trusts a name that it, or another provider, has accepted before.
+    pub(crate) fn trusts(&self, name: &str) -> bool {
+        self.trusted.iter().any(|it| it.literal_rest(name).is_some() || it.rest(name).is_some())
+    }
+
     /// The positions of the trusted names that can match nothing, each with advice.
     pub fn unmatchable(&self) -> impl Iterator<Item = (usize, &'static str)> {
         // Other proxies than Envoy write this header too, with subjects in forms of their own.
@@ -263,7 +268,9 @@ impl Certificates {
         };
         let report = report.unwrap_or_default().trim();
         let is_xfcc = self.header().map_or_else(|| fingerprint::is_xfcc(report), |it| it == XFCC);
-        CertificateProof::new(name, report, is_xfcc)
+        let mut proof = CertificateProof::new(name, report, is_xfcc);
+        proof.is_in_header = self.is_in_header();
+        proof
     }
 
     fn accept(&self, request: &AuthRequest<'_>, name: &str, rest: &str) -> AuthnOutcome {

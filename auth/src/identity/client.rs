@@ -23,6 +23,9 @@ pub struct Client {
     pub providers: Vec<Box<str>>,
     /// Whether all its requests are denied.
     pub is_suspended: bool,
+    /// Whether it was deleted. The record then only keeps the client suspended, because its tokens
+    /// would pass without one.
+    pub is_deleted: bool,
     /// When the record was created.
     pub created: Wall,
     /// When the record last changed.

@@ -1,7 +1,7 @@
 //! What an identity rests on, so that its access can be checked again without the credential.
 //!
-//! A second authentication would not do: it fails once a token has expired, its signing key is
-//! retired or its provider is renamed, and none of these withdraws anything.
+//! A second authentication would not do: it would keep every secret in memory, and fail for a
+//! download that merely outlasts its token.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tollgate_core::time::Wall;
 
 use super::{CertificateProof, Identity};
+use crate::Claims;
 
 /// Credentials that are read of one encoded proof; more than any requirement combines.
 const PARTS_MAX: usize = 64;
@@ -42,6 +43,9 @@ pub struct TokenProof {
     pub(crate) issued_at: Option<u64>,
     /// With the provider's leeway.
     pub(crate) expires_at: Option<u64>,
+    /// The start of the thumbprint of a JWT's signing key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) signer: Option<u64>,
 }
 
 /// An opaque token, which debug output omits.
@@ -70,6 +74,38 @@ struct EncodedCredential<'a> {
     provider: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     opaque: Option<Cow<'a, OpaqueToken>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certificate: Option<Cow<'a, CertificateProof>>,
+    /// An API key has none, because its record has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attributes: Option<Attributes<'a>>,
+}
+
+/// What scopes and policies read of a credential.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Attributes<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    email: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tier: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    roles: Cow<'a, [Box<str>]>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    scopes: Cow<'a, [Box<str>]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claims: Option<Cow<'a, Claims>>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_anonymous: bool,
+}
+
+/// A proof that a standalone edge or an agent has sent back.
+#[derive(Debug)]
+pub struct DecodedProof {
+    /// It authenticates nobody.
+    pub identity: Identity,
+    /// Whether it has all that a route's rules read. A node of 0.1.4 encodes less.
+    pub is_complete: bool,
 }
 
 /// A token proves the same with and without its text.
@@ -140,17 +176,25 @@ impl Identity {
         self.parts().filter_map(|part| part.token()?.expires_at).any(|end| end <= now.as_nanos())
     }
 
-    /// The user, client and proof of each credential, as text. It may contain an opaque token.
+    /// Each credential's proof and attributes, as text. It may contain an opaque token.
     pub fn encode_proof(&self) -> String {
         let parts: Vec<_> = self.parts().map(EncodedCredential::new).collect();
         serde_json::to_string(&parts).unwrap_or_default()
     }
 
-    /// Reads the text of [`Self::encode_proof`]. The result authenticates nobody.
-    pub fn decode_proof(text: &str) -> Option<Self> {
+    /// Reads the text of [`Self::encode_proof`].
+    pub fn decode_proof(text: &str) -> Option<DecodedProof> {
         let parts: Vec<EncodedCredential<'_>> = serde_json::from_str(text).ok()?;
+        let is_complete = parts.iter().all(|part| part.key.is_some() || part.attributes.is_some());
         let parts = parts.into_iter().take(PARTS_MAX).map(|part| Arc::new(part.into_identity()));
-        Some(Self { proof: Proof::All(parts.collect()), ..Self::default() })
+        let identity = Self { proof: Proof::All(parts.collect()), ..Self::default() };
+        Some(DecodedProof { identity, is_complete })
+    }
+
+    /// Whether a credential or a service has proved it, so that there is something to check again.
+    #[inline]
+    pub const fn has_proof(&self) -> bool {
+        !matches!(self.proof, Proof::None)
     }
 
     pub(crate) fn token(&self) -> Option<&TokenProof> {
@@ -170,12 +214,16 @@ impl<'a> EncodedCredential<'a> {
             client: identity.client.as_deref().map(Cow::Borrowed),
             key: identity.key.as_deref().map(Cow::Borrowed).zip(tag),
             token: identity.token().map(Cow::Borrowed),
-            provider: (identity.token().is_some() && !identity.provider.is_empty())
-                .then(|| Cow::from(&*identity.provider)),
+            provider: Some(Cow::from(&*identity.provider)).filter(|name| !name.is_empty()),
             opaque: match &identity.proof {
                 Proof::Opaque(_, opaque) => Some(Cow::Borrowed(opaque)),
                 _ => None,
             },
+            certificate: match &identity.proof {
+                Proof::Certificate(certificate) => Some(Cow::Borrowed(certificate)),
+                _ => None,
+            },
+            attributes: tag.is_none().then(|| Attributes::new(identity)),
         }
     }
 
@@ -187,15 +235,43 @@ impl<'a> EncodedCredential<'a> {
                 Proof::Opaque(token, Arc::new(opaque.into_owned()))
             }
             (None, Some(token), None) => Proof::Token(token),
-            (None, None, _) => Proof::None,
+            (None, None, _) => match self.certificate {
+                Some(certificate) => Proof::Certificate(certificate.into_owned()),
+                None => Proof::None,
+            },
         };
+        let attributes = self.attributes.unwrap_or_default();
         Identity {
             provider: self.provider.unwrap_or_default().into(),
             user: self.user.map(Into::into),
             client: self.client.map(Into::into),
             key: self.key.map(|(id, _)| id.into()),
+            email: attributes.email.map(Into::into),
+            tier: attributes.tier.map(Into::into),
+            roles: attributes.roles.into_owned(),
+            scopes: attributes.scopes.into_owned(),
+            claims: attributes.claims.map(|claims| Arc::new(claims.into_owned())),
+            is_anonymous: attributes.is_anonymous,
             proof,
             ..Identity::default()
+        }
+    }
+}
+
+impl<'a> Attributes<'a> {
+    fn new(identity: &'a Identity) -> Self {
+        let claims = identity.claims.as_deref().map(Cow::Borrowed);
+        // The fields of a JWT are read from its claims again.
+        if identity.token().is_some_and(|token| token.signer.is_some()) {
+            return Self { claims, ..Self::default() };
+        }
+        Self {
+            email: identity.email.as_deref().map(Cow::Borrowed),
+            tier: identity.tier.as_deref().map(Cow::Borrowed),
+            roles: Cow::Borrowed(&identity.roles),
+            scopes: Cow::Borrowed(&identity.scopes),
+            claims,
+            is_anonymous: identity.is_anonymous,
         }
     }
 }
@@ -208,9 +284,13 @@ mod tests {
     fn encoded_proof_keeps_its_format() {
         let text = concat!(
             r#"[{"client":"acme","key":["id",7]},{"user":"ann","token":"#,
-            r#"{"issuers":["idp"],"id":null,"subject":"1","issued_at":2,"expires_at":3}}]"#
+            r#"{"issuers":["idp"],"id":null,"subject":"1","issued_at":2,"expires_at":3},"#,
+            r#""attributes":{"roles":["admin"]}}]"#
         );
-        let identity = Arc::new(Identity::decode_proof(text).unwrap());
+        let earlier = text.replace(r#","attributes":{"roles":["admin"]}"#, "");
+        assert!(!Identity::decode_proof(&earlier).unwrap().is_complete);
+        assert!(Identity::decode_proof(text).unwrap().is_complete);
+        let identity = Arc::new(Identity::decode_proof(text).unwrap().identity);
         assert_eq!(Identity::merge(&[&identity]).encode_proof(), text);
         assert!(!identity.has_expired_token(Wall::from_nanos(2)));
         assert!(identity.has_expired_token(Wall::from_nanos(3)));
@@ -220,9 +300,10 @@ mod tests {
     fn debug_output_omits_an_opaque_token() {
         let text = concat!(
             r#"[{"token":{"issuers":[],"id":null,"subject":null,"issued_at":null,"#,
-            r#""expires_at":null},"provider":"idp","opaque":{"text":"secret","endpoint":1}}]"#
+            r#""expires_at":null},"provider":"idp","opaque":{"text":"secret","endpoint":1},"#,
+            r#""attributes":{}}]"#
         );
-        let identity = Identity::decode_proof(text).unwrap();
+        let identity = Identity::decode_proof(text).unwrap().identity;
         assert_eq!(identity.encode_proof(), text);
         assert!(!format!("{identity:?}").contains("secret"));
     }

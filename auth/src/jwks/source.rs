@@ -26,6 +26,11 @@ pub trait KeyStore: Send + Sync {
     fn newer_than<'a>(&'a self, _stale: &'a Arc<KeySet>) -> BoxFuture<'a, Option<Arc<KeySet>>> {
         ready(None).boxed()
     }
+
+    /// Whether only a reload changes the keys.
+    fn is_static(&self) -> bool {
+        false
+    }
 }
 
 /// Keys of the configuration or of a file that it names. A reload makes new ones.
@@ -42,6 +47,10 @@ impl StaticKeys {
 impl KeyStore for StaticKeys {
     fn current(&self) -> Result<Arc<KeySet>, Unavailable> {
         Ok(Arc::clone(&self.0))
+    }
+
+    fn is_static(&self) -> bool {
+        true
     }
 
     fn refresh_for_kid<'a>(

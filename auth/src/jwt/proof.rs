@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tollgate_core::time::Wall;
 
-use super::{RegisteredClaims, RevocationKey, Revocations};
+use super::{RegisteredClaims, RevocationKey, Revocations, Settings};
 use crate::{Identity, Proof, TokenProof};
 
 impl Identity {
@@ -20,7 +20,15 @@ impl Identity {
             subject: key.user.map(Into::into),
             issued_at: key.at.map(Wall::as_nanos),
             expires_at: registered.validity.expiry(leeway).map(Wall::as_nanos),
+            signer: None,
         }));
+    }
+
+    /// Notes which key has signed the token of a new proof.
+    pub(super) fn set_signer(&mut self, thumbprint: &[u8]) {
+        if let Proof::Token(token) = &mut self.proof {
+            Arc::make_mut(token).signer = signer_tag(thumbprint);
+        }
     }
 
     /// Whether one of its tokens is revoked, by its ID, its `sub` or the user that it maps to.
@@ -41,4 +49,17 @@ impl Identity {
             })
         })
     }
+}
+
+impl Settings {
+    /// Whether the claims of an identity are meant for this provider, whenever they expire.
+    pub(crate) fn accepts_claims_of(&self, identity: &Identity) -> bool {
+        let claims = identity.claims.as_deref();
+        claims.is_some_and(|claims| RegisteredClaims::parse(claims, self, true).is_ok())
+    }
+}
+
+/// The part of a key's thumbprint that a proof keeps.
+pub(super) fn signer_tag(thumbprint: &[u8]) -> Option<u64> {
+    thumbprint.first_chunk().copied().map(u64::from_be_bytes)
 }

@@ -33,11 +33,6 @@ pub trait Revocations: Send + Sync {
     /// Whether this token is revoked.
     fn is_revoked(&self, token: RevocationKey<'_>) -> bool;
 
-    /// Whether the store may be missing overdue revocations.
-    fn is_stale(&self) -> bool {
-        false
-    }
-
     /// Whether this node receives none, because its cluster removed it: it can verify no token.
     fn is_cut_off(&self) -> bool {
         false

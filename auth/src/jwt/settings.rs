@@ -59,7 +59,7 @@ impl Default for Settings {
             leeway: Duration::from_secs(30),
             max_lifetime: Some(Duration::from_hours(36)),
             required: ["exp", "iss", "aud", "sub"].map(Into::into).into(),
-            is_revocation_strict: false,
+            is_revocation_strict: true,
             is_binding_checked: true,
             mapping: ClaimMapping::default(),
         }

@@ -33,6 +33,7 @@ impl VerifiedToken {
     ) -> Self {
         let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
         identity.set_token_proof(&registered, settings.leeway);
+        identity.set_signer(&signer.key);
         let lists = identity.roles.iter().chain(&identity.scopes);
         // The other texts are few, and as long as in the claims at most.
         let copied: usize = lists.map(|text| text.len() + TEXT_BYTES).sum();

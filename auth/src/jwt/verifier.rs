@@ -7,6 +7,7 @@ use tollgate_core::time::Wall;
 use super::cache::{CacheKey, ProviderId};
 use super::claims::RegisteredClaims;
 use super::jws::{Jws, Signer};
+use super::proof::signer_tag;
 use super::{JwtError, Revocations, Settings, Token, TokenCache, VerifiedToken, strict_json};
 use crate::jwks::KeyStore;
 use crate::reasons;
@@ -72,8 +73,7 @@ impl Verifier {
     /// Completes immediately unless no known key signed the token; then the keys are refreshed, see
     /// [`KeyStore::refresh_for_kid`] and [`KeyStore::newer_than`].
     pub async fn verify(&self, token: &Token<'_>, now: Wall) -> Verification {
-        let is_strict = self.settings.is_revocation_strict;
-        if self.revocations.is_cut_off() || is_strict && self.revocations.is_stale() {
+        if self.revocations.is_cut_off() {
             return Unavailable(reasons::STALE_REVOCATIONS).into();
         }
         let cache_key = token.digest().map(|digest| CacheKey { provider: self.id, digest });
@@ -86,6 +86,25 @@ impl Verifier {
             Ok(verified) => Verification::Verified(verified),
             Err(other) => other,
         }
+    }
+
+    /// The identity that the JWT which has proved `part` has here, whether or not it has expired.
+    /// `is_own` says whether this provider has verified it.
+    pub(crate) fn reconfirm(&self, part: &Identity, is_own: bool, now: Wall) -> Option<Identity> {
+        let signer = part.token()?.signer?;
+        if !self.settings.accepts_claims_of(part) {
+            return None;
+        }
+        // Another node may have fetched a new key first, and keys are retired after their tokens.
+        let may_lack_key = is_own && (!self.keys.is_static() || part.has_expired_token(now));
+        if !may_lack_key
+            && let Ok(set) = self.keys.current()
+            && !set.keys().iter().any(|key| signer_tag(key.thumbprint()) == Some(signer))
+        {
+            return None;
+        }
+        let identity = self.settings.mapping.identity(&self.settings.name, part.claims.clone()?);
+        Some(Identity { proof: part.proof.clone(), ..identity })
     }
 
     /// The identity of a token that a test only describes.

@@ -21,8 +21,8 @@ use crate::traffic_split::{EdgeRollout, Sender, VersionChoice};
 use crate::upstream::RouteBreaker;
 use crate::{
     BodyEdits, CachePolicy, Compression, Cors, DirectResponse, ErrorFormat, HeaderEdits,
-    HeaderTemplate, ProtectedHeaders, QueryEdits, Rewrite, Service, Transform, TrustedProxies,
-    Versions,
+    HeaderTemplate, KeptHeaders, ProtectedHeaders, QueryEdits, Rewrite, Service, Transform,
+    TrustedProxies, Versions,
 };
 
 /// All routes and their services.
@@ -34,6 +34,8 @@ pub struct RouteTable {
     pub tolerated: PathOptions,
     /// The header names whose other spellings must not pass.
     pub protected_headers: ProtectedHeaders,
+    /// The headers that the recheck of an open request needs.
+    pub kept_headers: KeptHeaders,
     /// The headers of responses to requests without a route.
     pub unrouted_headers: HeaderMap,
     /// The trusted proxies.
@@ -107,8 +109,9 @@ pub struct Route {
     pub always_headers: Box<[(HeaderName, HeaderTemplate)]>,
     /// Whether requests pass when no node is reachable.
     pub fails_open: bool,
-    /// Whether an open request ends when its token expires.
-    pub closes_on_expiry: bool,
+    /// Whether an open request ends when its token or certificate expires. By default only a
+    /// stream does.
+    pub closes_on_expiry: Option<bool>,
     /// The CORS policy; `None` leaves CORS to the upstream.
     pub cors: Option<Cors>,
     /// The format of all its errors; `None` leaves them unchanged.

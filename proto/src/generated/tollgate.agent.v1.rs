@@ -255,6 +255,9 @@ pub struct ReadRecordsResponse {
     /// that does not say so.
     #[prost(bool, optional, tag = "13")]
     pub refunds_once: ::core::option::Option<bool>,
+    /// The ID of the node's routes, and then those of the routes that it has replaced.
+    #[prost(fixed64, repeated, tag = "14")]
+    pub routes_versions: ::prost::alloc::vec::Vec<u64>,
 }
 /// Nanoseconds since the UNIX epoch. The two differ while no majority of the members' clocks agrees.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -87,6 +87,16 @@ pub struct OpenRequest {
     /// Whether the request ends when its token expires.
     #[prost(bool, tag = "3")]
     pub closes_on_expiry: bool,
+    /// An encoded `CheckRequest` with the parts that routes and policies read. Without it, only the
+    /// credentials and the address are checked.
+    #[prost(bytes = "vec", tag = "4")]
+    pub request: ::prost::alloc::vec::Vec<u8>,
+    /// Nanoseconds since the request arrived.
+    #[prost(uint64, tag = "5")]
+    pub age: u64,
+    /// When the certificate of the client's connection expires, in nanoseconds since the UNIX epoch.
+    #[prost(fixed64, optional, tag = "6")]
+    pub certificate_expiry: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecheckResponse {

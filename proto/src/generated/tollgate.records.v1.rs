@@ -104,6 +104,9 @@ pub struct Client {
     pub created: u64,
     #[prost(uint64, tag = "8")]
     pub changed: u64,
+    /// The client was deleted. It is also `suspended`, so that earlier versions deny it too.
+    #[prost(bool, tag = "9")]
+    pub deleted: bool,
 }
 /// A client's latest audit events, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -21,6 +21,7 @@ pub mod events;
 mod explain;
 mod grpc;
 mod keys;
+mod known_names;
 mod limits;
 pub mod listener;
 #[cfg(test)]

@@ -15,10 +15,13 @@ use tollgate_telemetry::time_format::rfc3339;
 
 use crate::error::{ApiError, ApiResult};
 use crate::request::{Call, Handle, Write};
-use crate::{codes, warnings};
+use crate::{codes, known_names, warnings};
 
 /// Bytes of an issuer, a `jti` or a `sub`.
 const TEXT_BYTES_MAX: usize = 1_024;
+
+/// September 2001. A smaller number is a duration rather than a Unix time.
+const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
 
 /// The length of a revocation's ID.
 const ID_DIGITS: usize = 64;
@@ -75,11 +78,22 @@ impl Handle<op::Revoke> for RevocationHandler<'_> {
             return Err(ApiError::bad_request("`issued_before` requires `user`"));
         }
         let subject = subject(&request.issuer, &request.token, &request.user, issued_before)?;
+        if let Some(seconds @ ..UNIX_SECONDS_MIN) = request.issued_before {
+            return Err(ApiError::bad_request(format!(
+                "`issued_before` is {seconds}, which is decades ago and revokes no current JWT; \
+                 expected a Unix time in seconds, not a duration"
+            )));
+        }
+        let active = self.decider.snapshot();
+        if active.authorization.issuers.is_empty() {
+            known_names::refuse(warnings::sessions(&active))?;
+        }
+        known_names::require_issuer(&active, "revocations", &request.issuer)?;
         let expires = Duration::from_secs(request.expires_seconds);
         let until = (request.expires_seconds > 0).then(|| latest.plus(expires));
         let warnings = [
-            warnings::issuer(&self.decider.active(), "revocations", &request.issuer),
-            warnings::sessions(&self.decider.active()),
+            warnings::issuer(&active, "revocations", &request.issuer),
+            warnings::sessions(&active),
             request.issued_before.and_then(|seconds| warnings::issued_before(seconds, latest)),
             warnings::lifetime(request.expires_seconds),
             warnings::clocks(

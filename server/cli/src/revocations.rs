@@ -27,11 +27,12 @@ const CREATE_HELP: &str = "\
 `--expires` no shorter than the JWTs' remaining lifetime, or they become valid
 again.
 
-`--issuer` must equal the JWTs' `iss` exactly. The command warns if no provider
-has that issuer, or if `--issued-before` is in the future.
+`--issuer` must equal the JWTs' `iss` exactly. The command fails if no provider
+has that issuer, and warns if `--issued-before` is in the future.
 
-A node that is cut off from its cluster keeps accepting JWTs, unless the
-provider has `strict_revocation: true`.
+A node that is cut off from its cluster rejects all JWTs after
+`authorization.max_staleness`, unless the provider has
+`strict_revocation: false`.
 
 Examples:
   tollgate revocations create --issuer https://idp.example.com --token JTI

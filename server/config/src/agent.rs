@@ -29,8 +29,10 @@ pub struct Agent {
     pub admin: SocketAddr,
     /// Whether its callers may lease.
     pub grants_leases: bool,
-    /// How long cached records count without contact to a node; `None` for ever.
+    /// How long cached API keys count without contact to a node; `None` for ever.
     pub staleness_max: Option<Duration>,
+    /// The same for revocations, blocks and clients, which every other request depends on.
+    pub outage_max: Option<Duration>,
 }
 
 /// An agent's HTTP listener. The fields are those of [`Listeners`].
@@ -50,8 +52,8 @@ impl PartialEq for Agent {
             && self.http == other.http
             && (self.address, &self.socket, self.admin)
                 == (other.address, &other.socket, other.admin)
-            && (self.grants_leases, self.staleness_max)
-                == (other.grants_leases, other.staleness_max)
+            && (self.grants_leases, self.staleness_max, self.outage_max)
+                == (other.grants_leases, other.staleness_max, other.outage_max)
     }
 }
 

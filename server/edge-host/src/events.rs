@@ -13,8 +13,8 @@ tollgate_runtime::declare_events! {
         /// With `proxy_protocol`, the edge closed a connection from an address outside
         /// `trusted_proxies`.
         pub(crate) PROXY_NOT_TRUSTED = DEBUG "proxy_not_trusted" [peer],
-        /// No node told a standalone edge whether its open requests may continue. gRPC status 12
-        /// means that the node is too old for that.
+        /// No node told a standalone edge whether its open requests may continue. Streams end
+        /// once that has lasted for `authorization.max_staleness`.
         pub(crate) RECHECK_FAILED = DEBUG "recheck_failed" [error],
         /// A standalone edge received no decision from its nodes for a request.
         pub(crate) UNDECIDED = DEBUG "undecided" [error],

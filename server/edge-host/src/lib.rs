@@ -120,6 +120,7 @@ impl EdgeServer {
                 clock: Arc::clone(&clock),
                 name: Arc::clone(&name),
                 removed: RemovedHeaders::default(),
+                rechecked_at: clock.monotonic().into(),
             }),
         };
         let mut secret = [0; 16];

@@ -10,8 +10,8 @@ use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER, WWW_AUTHENTICA
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, Authorized, Denial, Headers, NormalizedTarget, REPORTS_END_KEY,
-    ROUTE_KEY,
+    AuthRequest, AuthVerdict, Authorized, Denial, EDGE_KEY, Headers, NormalizedTarget,
+    REPORTS_END_KEY, ROUTE_KEY, certificate_expiry,
 };
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers as limit_headers;
@@ -20,7 +20,7 @@ use tollgate_edge::{
 };
 use tollgate_service::authorize::{
     Admitted, AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, REFUNDS_KEY,
-    identity_values,
+    copied_request, identity_values,
 };
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -61,12 +61,13 @@ impl Decide for LocalDecider {
     }
 
     async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
-        let admitted = requests.iter().map(|request| Admitted {
-            identity: request.proof.as_deref().and_then(|proof| proof.downcast_ref()),
-            address: request.address,
-            closes_on_expiry: request.closes_on_expiry,
-        });
-        self.authorize.recheck(&admitted.collect::<Vec<_>>(), Duration::ZERO).await
+        let copied = Vec::from_iter(requests.iter().map(|it| rechecked_request(it, "")));
+        let mut all = Vec::with_capacity(requests.len());
+        for (request, copied) in requests.iter().zip(&copied) {
+            let identity = request.proof.as_deref().and_then(|proof| proof.downcast_ref());
+            all.push(Admitted { identity, request: Some(copied), ..admitted(request) });
+        }
+        self.authorize.recheck(&all, Duration::ZERO).await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {
@@ -101,6 +102,26 @@ impl Decide for LocalDecider {
             self.verdicts.build(&snapshot.0, request, denied.into())
         };
         catch_panic_async(evaluation, panicked).await
+    }
+}
+
+/// An open request of the edge of this name, as the authorizer reads it.
+pub(super) fn rechecked_request<'a>(request: &'a OpenRequest, edge: &'a str) -> AuthRequest<'a> {
+    let mut copied = copied_request(&request.copy, request.address);
+    copied.context.push((EDGE_KEY, edge));
+    copied
+}
+
+/// An open request without its caller and its copy.
+pub(super) fn admitted(request: &OpenRequest) -> Admitted<'static> {
+    Admitted {
+        identity: None,
+        address: request.address,
+        request: None,
+        age: request.age,
+        certificate_expiry: request.certificate.as_deref().and_then(certificate_expiry),
+        closes_on_expiry: request.closes_on_expiry,
+        closes_in_outage: request.closes_in_outage,
     }
 }
 
@@ -227,7 +248,7 @@ fn to_allowed(
         stripped_parameters: allowed.stripped_parameters().map(str::to_owned).collect(),
         limit_headers,
         quotas,
-        proof: (!allowed.identity().is_anonymous).then(|| Arc::clone(allowed.identity()) as _),
+        proof: allowed.identity().has_proof().then(|| Arc::clone(allowed.identity()) as _),
         is_private: false,
         user: None,
         client: None,

@@ -1,6 +1,6 @@
 //! Decisions for a standalone edge, which calls nodes over Envoy's ext_authz protocol.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tollgate_auth::{Denial, DenialKind, reasons};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers::DEGRADED;
 use tollgate_core::path::PathError;
-use tollgate_core::time::Clock;
+use tollgate_core::time::{Clock, Monotonic};
 use tollgate_edge::{Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest};
 use tollgate_nodes::{NodeError, Outcome, Reply};
 use tollgate_proto::authorization::{self as wire, CheckResponse, HeaderValueOption, HttpResponse};
@@ -35,7 +35,6 @@ use super::node_access::NodeAccess;
 use super::remote_check::{
     Checked, ReceiptGuard, RemoteCheck, check_request, judge, metadata_text,
 };
-use super::remote_recheck;
 use crate::events::{self, log};
 
 /// No limit has a longer `wait`.
@@ -51,6 +50,8 @@ pub(super) struct RemoteDecider {
     /// The name that nodes report for this edge.
     pub(super) name: Arc<str>,
     pub(super) removed: RemovedHeaders,
+    /// When a node last answered a recheck of this core.
+    pub(super) rechecked_at: Cell<Monotonic>,
 }
 
 /// The latest `headers_to_remove`. Most responses repeat it, and parsing costs more than comparing.
@@ -75,7 +76,7 @@ impl Decide for RemoteDecider {
     }
 
     async fn recheck(&self, requests: &[OpenRequest]) -> Vec<Option<ErrorCode>> {
-        remote_recheck::recheck(&self.access, requests, &*self.clock).await
+        self.ask_about(requests).await
     }
 
     async fn decide(&self, snapshot: &Snapshot, request: &DecisionRequest<'_>) -> EdgeVerdict {

@@ -61,8 +61,18 @@ impl Registry {
 
     /// A client with the revision of its record.
     pub fn get_client(&self, name: &str) -> Option<(Client, u64)> {
-        let row = CLIENTS.get(self, name.as_bytes())?;
+        let row = CLIENTS.get(self, name.as_bytes()).filter(|row| !row.value.is_deleted)?;
         Some((self.respell_client(row.value, Aliases::current), row.record.revision()))
+    }
+
+    /// Whether this client was deleted, and has not been created again.
+    pub fn is_deleted_client(&self, name: &str) -> bool {
+        self.revision_of_deleted(name).is_some()
+    }
+
+    fn revision_of_deleted(&self, name: &str) -> Option<u64> {
+        let row = CLIENTS.get(self, name.as_bytes())?;
+        row.value.is_deleted.then(|| row.record.revision())
     }
 
     /// Up to `count` matching clients after `after` in the order of their names, and whether there
@@ -74,7 +84,8 @@ impl Registry {
         filter: impl Fn(&Client) -> bool,
     ) -> (Vec<Client>, bool) {
         CLIENTS.page(self, after.map(str::as_bytes), count, &|row| {
-            Some(self.respell_client(row.value, Aliases::current)).filter(&filter)
+            Some(self.respell_client(row.value, Aliases::current))
+                .filter(|client| !client.is_deleted && filter(client))
         })
     }
 
@@ -86,24 +97,39 @@ impl Registry {
     pub async fn put_client(
         &self,
         client: &Client,
-        revision: u64,
+        mut revision: u64,
         entry: &TrailEntry,
     ) -> Result<bool, WriteError> {
         if revision == 0 {
             self.check_capacity(2)?;
+            revision = self.revision_of_deleted(&client.name).unwrap_or(0);
         }
         let client = &self.respell_client(client.clone(), Aliases::stored);
         let record = CLIENTS.compare_and_swap(client.name.as_bytes(), revision, Some(client));
         self.try_write(vec![record, self.extend_trail(&client.name, entry)]).await
     }
 
-    /// Deletes a client and its trail, if the record still has this revision. Returns whether it had.
+    /// Revokes a client's API keys, and deletes its terms and its trail, if the record still has
+    /// this revision. Returns whether it had.
+    ///
+    /// The name stays suspended. That denies its tokens, and a key that is being created right now.
     ///
     /// # Errors
     /// [`WriteError`].
-    pub async fn delete_client(&self, name: &str, revision: u64) -> Result<bool, WriteError> {
-        let id = name.as_bytes();
-        self.try_write(vec![CLIENTS.compare_and_swap(id, revision, None), TRAILS.delete(id)]).await
+    pub async fn delete_client(&self, client: &Client, revision: u64) -> Result<bool, WriteError> {
+        if !self.revoke_keys_of(&client.name).await? {
+            return Ok(false);
+        }
+        let rest = Client {
+            name: client.name.clone(),
+            providers: client.providers.clone(),
+            is_suspended: true,
+            is_deleted: true,
+            ..Client::default()
+        };
+        let id = client.name.as_bytes();
+        let record = CLIENTS.compare_and_swap(id, revision, Some(&rest));
+        self.try_write(vec![record, TRAILS.delete(id)]).await
     }
 
     /// Adds an event to the trail of a client that has a record. The log has the event in any case,

@@ -145,6 +145,7 @@ fn encode_client(client: &Client) -> Vec<u8> {
         labels: client.labels.clone().into_iter().collect(),
         providers: client.providers.iter().map(ToString::to_string).collect(),
         suspended: client.is_suspended,
+        deleted: client.is_deleted,
         created: seconds(client.created),
         changed: seconds(client.changed),
     }
@@ -162,6 +163,7 @@ pub(super) fn decode_client(name: &str, value: &[u8]) -> Client {
         labels: client.labels.into_iter().collect(),
         providers: texts(client.providers),
         is_suspended: client.suspended,
+        is_deleted: client.deleted,
         created: from_seconds(client.created),
         changed: from_seconds(client.changed),
     }

@@ -10,6 +10,7 @@ use tollgate_auth::{
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
 use tollgate_raft::meta::RecordWrite;
+use tollgate_raft::node::WriteError;
 
 use super::{IdempotentIssue, IssuedKey, KeyError, KeySpec, KeyUpdate, Registry};
 use crate::codec::imported_id;
@@ -17,6 +18,9 @@ use crate::tables::{API_KEYS, IMPORTED_KEYS};
 
 /// Attempts for a change that conflicts with another.
 pub(super) const ATTEMPTS: usize = 8;
+
+/// Keys that one write revokes.
+const REVOKED_PER_WRITE: usize = 64;
 
 /// A key that was made elsewhere.
 pub struct ExternalKey {
@@ -136,6 +140,31 @@ impl Registry {
         let changed = self.edit(id, None, |key| change.clone().apply_to(id, key));
         let (before, after, ()) = changed.await?;
         Ok((before, after))
+    }
+
+    /// The IDs of a client's keys that are not revoked.
+    pub fn unrevoked_keys_of(&self, client: &str) -> Vec<Box<str>> {
+        let mut ids = Vec::new();
+        self.visit_stored_keys(|key| {
+            if *key.client == *client && key.status != KeyStatus::Revoked {
+                ids.push(key.id);
+            }
+        });
+        ids
+    }
+
+    /// Revokes all keys of a client; false if one was changed meanwhile.
+    pub(super) async fn revoke_keys_of(&self, client: &str) -> Result<bool, WriteError> {
+        for ids in self.unrevoked_keys_of(client).chunks(REVOKED_PER_WRITE) {
+            let mut writes = Vec::new();
+            for (revision, key) in ids.iter().filter_map(|id| self.load_key(id).ok()) {
+                writes.push(self.put(&ApiKey { status: KeyStatus::Revoked, ..key }, revision));
+            }
+            if !writes.is_empty() && !self.try_write(writes).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// A dry run of [`Registry::change_key`].

@@ -273,6 +273,18 @@ impl Registry {
         self.is_older_than(Some(max), self.now())
     }
 
+    /// Whether this is a member or an agent that has had no contact with the cluster for longer than
+    /// `max`. A single node misses nothing, even if it is paused.
+    #[inline]
+    pub fn is_cut_off(&self, max: Option<Duration>) -> bool {
+        let max = match &self.record_cache {
+            Some(cache) => cache.outage_max,
+            None if self.node.is_empty() => return false,
+            None => max,
+        };
+        max.is_some_and(|max| self.age(self.now()).is_none_or(|age| age > max))
+    }
+
     /// All of group 0, for a single node's backup.
     pub fn meta(&self) -> tollgate_raft::meta::MetaState {
         self.store.get().and_then(|store| store.meta()).unwrap_or_default()

@@ -25,9 +25,14 @@ impl Registry {
         API_KEYS.rows(&self.records(), None).map(|row| row.value).for_each(visit);
     }
 
-    /// Visits every client, with its stored names.
+    /// Visits every client that was not deleted, with its stored names.
     pub fn visit_stored_clients(&self, visit: impl FnMut(Client)) {
-        CLIENTS.rows(&self.records(), None).map(|row| row.value).for_each(visit);
+        let records = self.records();
+        CLIENTS
+            .rows(&records, None)
+            .map(|row| row.value)
+            .filter(|it| !it.is_deleted)
+            .for_each(visit);
     }
 
     pub(crate) fn respell_key(&self, mut key: ApiKey, spell: Spelling) -> ApiKey {

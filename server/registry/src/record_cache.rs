@@ -33,6 +33,8 @@ pub struct RecordCache {
     has_clients: AtomicBool,
     /// Takes the place of the configured staleness bound.
     pub(super) staleness_max: Option<Duration>,
+    /// The same for requests without an API key.
+    pub(super) outage_max: Option<Duration>,
 }
 
 #[derive(Clone)]
@@ -44,8 +46,9 @@ struct Entry {
 }
 
 impl RecordCache {
-    /// An empty cache that counts for so long without a node.
-    pub fn new(staleness_max: Option<Duration>) -> Self {
+    /// An empty cache. Without a node, its API keys count for `staleness_max`, and its other records
+    /// for `outage_max`.
+    pub fn new(staleness_max: Option<Duration>, outage_max: Option<Duration>) -> Self {
         let [has_imported_keys, has_revocations, has_clients] = [true; 3].map(AtomicBool::new);
         Self {
             entries: Cache::new(RECORDS_MAX),
@@ -54,6 +57,7 @@ impl RecordCache {
             has_scoped_revocations: AtomicBool::new(true),
             has_clients,
             staleness_max,
+            outage_max,
         }
     }
 

@@ -250,7 +250,10 @@ fn shares(config: &Config, role: Role) -> FdShares {
 /// The API keys and revocations: an agent caches those of its nodes.
 fn registry(config: &Config, member: Option<&str>, role: Role, clock: Arc<dyn Clock>) -> Registry {
     match role {
-        Role::Agent => Registry::cached(clock, RecordCache::new(config.agent.staleness_max)),
+        Role::Agent => Registry::cached(
+            clock,
+            RecordCache::new(config.agent.staleness_max, config.agent.outage_max),
+        ),
         Role::Node | Role::Edge { .. } => {
             Registry::new(clock, persists_records(config)).of_member(member.unwrap_or_default())
         }

@@ -23,6 +23,9 @@ steps:
   - {request: /annual, key: key, expect: {status: 200, left: {annual: 97}}}
   - {show: usage --client acme, expect: {tier: pro, limits: [{limit: annual, number: 100, hits: 3}]}}
   - {change: clients delete acme --yes}
+  - {request: /annual, key: key, needs: suspension, expect: {status: 403, reason: revoked_key}}
+  - {change: clients create acme}
+  - {change: keys create --client acme, save: key}
   - *denied
   - {show: usage --period all --client acme, expect: {totals: [{limit: annual, used: 3, closed: false}]}}
   - request: /quotas

@@ -139,6 +139,7 @@ async fn block_of_a_user_can_name_the_issuer() -> anyhow::Result<()> {
     let sections = format!(
         "providers:
   corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}}}}}}
+  other: {{jwt: {{issuer: 'https://other.example', audiences: [{AUDIENCE}], keys: {{file: keys.json}}}}}}
 routes: [{{id: all, auth: corp, direct_response: {{body: ok}}}}]
 "
     );
@@ -247,8 +248,9 @@ async fn agent_without_blocks_rejects_requests() -> anyhow::Result<()> {
     let node = Tollgate::builder().decide("permissions: [agent]").sections(&sections);
     let mut node = node.start().await?;
     node.kill()?;
-    let mut agent =
-        Agent::start(node.dir(), "x", &[node.decide_addr()], AGENT_HTTP, &sections).await?;
+    // Otherwise the saved blocks would be too old in any case.
+    let keys = format!("{AGENT_HTTP}, max_staleness: 0s");
+    let mut agent = Agent::start(node.dir(), "x", &[node.decide_addr()], &keys, &sections).await?;
     let status = async |agent: &Agent, path| {
         Door::ForwardAuth(agent.address("http")?).status(path, ("accept", "*/*")).await
     };

@@ -91,8 +91,7 @@ async fn session_recipe_limits_each_user() -> anyhow::Result<()> {
     ensure!(call.starts_with("GET /whoami ") && call.contains("cookie: sid=ann\r"), "{call}");
     ensure!(!call.contains("theme") && !call.contains("x-forwarded"), "{call}");
     let revoke = ["revocations", "create", "--issuer", "none", "--user", "eve"];
-    let warnings = it.node.run_json(&revoke)?["warnings"].to_string();
-    ensure!(warnings.contains("no effect on the credentials of provider `sessions`"), "{warnings}");
+    ensure!(it.node.run_json(&revoke).is_err(), "a session has no issuer");
     it.node.run_json(&["blocks", "create", "--user", "eve", "--reason", "test"])?;
     assert_eq!(it.get("/", "changing").await?.status, 403);
     Ok(())

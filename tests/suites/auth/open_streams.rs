@@ -21,7 +21,7 @@ use crate::listeners::closed::create_token;
 
 /// A request's route and kind, the command that ends it, and the logged reason. `NAME` is the key's
 /// client and the token's user and ID.
-const CASES: [[&str; 3]; 14] = [
+const CASES: [[&str; 3]; 15] = [
     ["keys/socket", "keys revoke ID --yes", "revoked_key"],
     ["keys/events", "keys delete ID --yes", "unknown_key"],
     ["keys/flood", "keys rotate ID --overlap 0s", "unknown_key"],
@@ -36,6 +36,7 @@ const CASES: [[&str; 3]; 14] = [
     ["keys/socket", "keys rotate ID --overlap 1h", ""],
     ["keys/events", "keys update ID --allow-from 192.0.2.0/24", "key_network"],
     ["both/events", "keys update ID --allow-from ADDRESS", ""],
+    ["staff/events", "keys update ID --role user", "policy"],
 ];
 
 struct Fixture {
@@ -67,6 +68,8 @@ routes:
   - {{id: both, match: {{path: /both/*}}, auth: both, {forward}}}
   - {{id: users, match: {{path: /users/*}}, auth: users, {forward}}}
   - {{id: brief, match: {{path: /brief/*}}, auth: users, close_on_token_expiry: true, {forward}}}
+  - {{id: lasting, match: {{path: /lasting/*}}, auth: users, close_on_token_expiry: false, {forward}}}
+  - {{id: staff, match: {{path: /staff/*}}, auth: keys, allow: \"'admin' in identity.roles\", {forward}}}
   - {{id: open, auth: none, {forward}}}
 upstreams:
   api: {{endpoints: ['{}']}}
@@ -90,7 +93,7 @@ upstreams:
     }
 
     fn key(&self, client: &str) -> anyhow::Result<String> {
-        let created = self.run(&format!("keys create --client {client}"))?;
+        let created = self.run(&format!("keys create --client {client} --role admin"))?;
         Ok(created["key"].as_str().context("no key")?.to_owned())
     }
 
@@ -180,7 +183,7 @@ async fn streams_survive_outage_and_expiry() -> anyhow::Result<()> {
     let key = it.key("acme")?;
     let token = it.issuer.token("ann", &json!({"exp": issuer::now() + 5}))?;
     let lines = format!("x-api-key: {key}\r\nauthorization: Bearer {token}\r\n");
-    let paths = ["/keys/socket", "/users/socket", "/brief/socket"];
+    let paths = ["/keys/socket", "/lasting/socket", "/users/socket"];
     let mut streams = Vec::new();
     for path in paths {
         streams.push(it.open(edge.address, path, &lines).await?);
@@ -193,18 +196,48 @@ async fn streams_survive_outage_and_expiry() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_survive_a_reload() -> anyhow::Result<()> {
+async fn expiry_ends_streams_but_not_uploads() -> anyhow::Result<()> {
     let it = Fixture::start().await?;
     let token = it.issuer.token("ann", &json!({"exp": issuer::now() + 5}))?;
     let lines = format!("authorization: Bearer {token}\r\n");
     let edge = it.node.edge_addr()?;
-    let _kept = it.open(edge, "/users/events", &lines).await?;
-    let _ended = it.open(edge, "/brief/events", &lines).await?;
-    it.node
-        .replace_config(&fs::read_to_string(it.node.config_file())?.replace("users", "people"))?;
-    it.wait_logged("/brief/events", "expired").await?;
-    it.upstream.wait_open(&["/users/events"]).await?;
-    ensure!(tollgate_tests::http::get(edge, "/people/early", &[]).await?.status == 401);
+    let paths = ["/users/upload", "/lasting/events", "/users/events", "/brief/upload"];
+    let mut streams = Vec::new();
+    for path in paths {
+        streams.push(it.open(edge, path, &lines).await?);
+    }
+    it.wait_logged("/users/events", "expired").await?;
+    it.upstream.wait_open(&paths[..2]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_files_obey_the_newest_rules() -> anyhow::Result<()> {
+    let it = Fixture::start().await?;
+    let agent =
+        Agent::start(it.node.dir(), "x", &[it.node.decide_addr()], "", &it.sections).await?;
+    let (of_node, _dir) = it.edge(it.node.decide_addr()).await?;
+    let (of_agent, _dir) = it.edge(agent.address("decide")?).await?;
+    let edges = [it.node.edge_addr()?, of_node.address, of_agent.address];
+    let token = format!("Bearer {}", it.issuer.token("ann", &json!({}))?);
+    let lines = format!("authorization: {token}\r\n");
+    let mut streams = Vec::new();
+    for (index, edge) in edges.into_iter().enumerate() {
+        for route in ["users", "brief"] {
+            streams.push(it.open(edge, &format!("/{route}/events/{index}"), &lines).await?);
+        }
+    }
+    // The provider and one route get new names, and the other route takes only API keys.
+    let file = fs::read_to_string(it.node.config_file())?;
+    let file = file.replace("/brief/*}, auth: users", "/brief/*}, auth: keys");
+    it.node.replace_config(&file.replace("users", "people").replace("/people/", "/users/"))?;
+    it.upstream.wait_open(&["/users/events/0", "/users/events/1", "/users/events/2"]).await?;
+    for edge in edges {
+        for (path, expected) in [("/users/early", 202), ("/brief/early", 401)] {
+            let headers = [("authorization", &*token)];
+            let status = tollgate_tests::http::get(edge, path, &headers).await?.status;
+            ensure!(status == expected, "{path} at {edge}: {status}");
+        }
+    }
     Ok(())
 }
 

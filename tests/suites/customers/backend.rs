@@ -19,6 +19,7 @@ use crate::cluster::feature_levels::{NEW, wait_level};
 use crate::yaml;
 
 const SECTIONS: &str = "providers: {keys: {api_key: {}}}
+tiers: {pro: {}}
 routes: [{id: api, auth: keys, direct_response: {body: ok}}]
 ";
 

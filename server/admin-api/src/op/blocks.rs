@@ -49,7 +49,8 @@ pub struct BlockRequest {
     pub ip: String,
     /// A user.
     pub user: String,
-    /// Blocks `user` only in JWTs with this `iss`. Default: the user of every provider.
+    /// Blocks `user` only in JWTs with this `iss`, and in limit checks, which name no issuer. A
+    /// provider must accept that issuer. Default: the user of every provider.
     pub issuer: String,
     /// A client.
     pub client: String,

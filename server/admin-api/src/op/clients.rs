@@ -50,7 +50,8 @@ operations! { ClientOperations:
     UpsertClient(UpdateClientRequest) { name: String = NAME, dry_run: bool = DRY_RUN }
         -> view::ClientChanged;
 
-    /// Deletes a client's record. Its API keys, credits and history stay.
+    /// Deletes a client, and revokes its API keys. Its other credentials are denied until it is
+    /// created again. Its credits and history stay.
     [DELETE "/v1/clients/NAME", Operator, Billing, Records, CatchUp, Fails(NO_CLIENT)]
     DeleteClient { name: String = NAME, dry_run: bool = DRY_RUN } -> view::ClientChanged;
 

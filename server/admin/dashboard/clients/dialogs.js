@@ -133,8 +133,8 @@ export function deleteRecord(name, then) {
       el(
         "p",
         {},
-        "Its tier, own quotas, labels and any suspension end. " +
-          "Its API keys keep working, and its credits and usage history stay.",
+        "Its API keys are revoked for good, and its other credentials are denied until you add " +
+          "the client again. Its credits and usage history stay.",
       ),
     ],
     verb: "Delete record",

@@ -22,7 +22,7 @@ use tollgate_telemetry::time_format::rfc3339;
 
 use crate::error::{ApiError, ApiResult};
 use crate::request::{Call, Handle, ROWS_MAX, Write};
-use crate::{codes, warnings};
+use crate::{codes, known_names, warnings};
 
 /// Deleted blocks that a response lists.
 const LISTED_MAX: usize = 100;
@@ -68,6 +68,9 @@ impl Handle<op::CreateBlock> for BlockHandler<'_> {
         let active = self.decider.snapshot();
         let target = request::target(ip, user, issuer, client)?;
         let target = request::refuse_proxies(target, &active.authorization)?;
+        if !issuer.is_empty() {
+            known_names::require_issuer(&active, "blocks", issuer)?;
+        }
         let now = self.decider.ledger().time_range();
         let mut block = request::terms(reason, *expires_seconds, now)?(target);
         block.scope = self.registry.scope_for(issuer);

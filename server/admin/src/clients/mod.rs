@@ -100,9 +100,7 @@ impl Handle<op::UpsertClient> for ClientHandler<'_> {
         let name = client_name(op.name)?;
         let upsert = |before: Option<&Client>, notes: &mut Vec<String>| match before {
             None => self.new_client(&name, change.clone(), notes).map(Some),
-            Some(client) => {
-                apply(&change, client.clone(), &self.decider.active().authorization).map(Some)
-            }
+            Some(client) => apply(&change, client.clone(), &self.decider.active()).map(Some),
         };
         self.edit(call.write(op.dry_run), &name, upsert).await
     }
@@ -113,8 +111,7 @@ impl Handle<op::ChangeClient> for ClientHandler<'_> {
         let name = &op.name;
         let active = self.decider.snapshot();
         let update = |before: Option<&Client>, _: &mut Vec<String>| {
-            apply(&op.body, before.ok_or_else(|| unknown(name))?.clone(), &active.authorization)
-                .map(Some)
+            apply(&op.body, before.ok_or_else(|| unknown(name))?.clone(), &active).map(Some)
         };
         self.edit(call.write(op.dry_run), name, update).await
     }
@@ -147,11 +144,7 @@ impl ClientHandler<'_> {
             );
         }
         let created = self.decider.ledger().wall();
-        apply(
-            &change,
-            Client { name: name.into(), created, ..Client::default() },
-            &active.authorization,
-        )
+        apply(&change, Client { name: name.into(), created, ..Client::default() }, &active)
     }
 
     /// Replaces a record by compare-and-swap. `None` stands for no record, and `edit` may add warnings.
@@ -172,8 +165,14 @@ impl ClientHandler<'_> {
                 (_, None) => Action::ClientDeleted,
                 _ => Action::ClientChanged,
             };
-            let [old, new] =
+            let [old, mut new] =
                 [&before, &after].map(|it| it.as_ref().map(describe).unwrap_or_default());
+            if after.is_none() {
+                let ids = self.registry.unrevoked_keys_of(name);
+                if !ids.is_empty() {
+                    new.push(format!("revoked_keys={}", ids.len()));
+                }
+            }
             let log = |write: fn(&AuditEvent<'_>)| {
                 let [before, after] = [&old, &new]
                     .map(|it| if it.is_empty() { NOTHING.to_owned() } else { it.join(" ") });
@@ -188,9 +187,10 @@ impl ClientHandler<'_> {
             };
             let entry = TrailEntry::new(actor, action, &difference(&old, &new), now);
             let store = async {
-                match &after {
-                    Some(client) => self.registry.put_client(client, revision, &entry).await,
-                    None => self.registry.delete_client(name, revision).await,
+                match (&before, &after) {
+                    (_, Some(client)) => self.registry.put_client(client, revision, &entry).await,
+                    (Some(client), None) => self.registry.delete_client(client, revision).await,
+                    (None, None) => Ok(true),
                 }
             };
             if !dry_run && old != new {

@@ -13,6 +13,7 @@ use tollgate_service::ledger::{AccountCursor, CounterName, Groups};
 use super::ClientHandler;
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
+use crate::known_names;
 use crate::request::{Call, Handle, Write};
 
 /// Counters that one command deletes.
@@ -47,6 +48,13 @@ impl Handle<op::DeleteUsage> for ClientHandler<'_> {
             tokio::task::yield_now().await;
         }
         let deleted = updates.len();
+        // The counters of a removed limit can be deleted by its name.
+        if deleted == 0
+            && !limit.is_empty()
+            && !active.authorization.retired_limits.contains(&limit)
+        {
+            known_names::require_limit(&active, &limit)?;
+        }
         if !dry_run {
             let target = &format!("limit={} client={}", quote(&limit), quote(&client));
             let log = |log: fn(&AuditEvent<'_>)| {

@@ -6,10 +6,11 @@ use tollgate_admin_api::op::{ClientStatus, CreateClientRequest, UpdateClientRequ
 use tollgate_auth::{Client, FALLBACK_PREFIXES, LimitAttribute};
 use tollgate_config::excerpt;
 use tollgate_registry::CLIENT_BYTES_MAX;
-use tollgate_service::snapshot::Authorization;
+use tollgate_service::snapshot::{ActiveConfig, Authorization};
 
 use crate::error::{ApiError, ApiResult};
 use crate::keys::request::{check_count, label_name, numbers, optional, text, texts};
+use crate::known_names;
 
 /// The name, and the change that makes this client of an empty one.
 pub(super) fn split(request: CreateClientRequest) -> ApiResult<(Box<str>, UpdateClientRequest)> {
@@ -29,12 +30,20 @@ pub(super) fn split(request: CreateClientRequest) -> ApiResult<(Box<str>, Update
 pub(super) fn apply(
     change: &UpdateClientRequest,
     mut client: Client,
-    authorization: &Authorization,
+    active: &ActiveConfig,
 ) -> ApiResult<Client> {
+    let authorization = &*active.authorization;
     let UpdateClientRequest { tier, limits, billing_day, labels, providers, status } =
         change.clone();
     if let Some(tier) = tier {
-        client.tier = optional("tier", authorization.renames.tiers.current(&tier).to_owned())?;
+        let tier = optional("tier", authorization.renames.tiers.current(&tier).to_owned())?;
+        // A backend may repeat a value that the file has lost since, while it changes another.
+        if let Some(name) = &tier
+            && tier != client.tier
+        {
+            known_names::require_tier(active, name)?;
+        }
+        client.tier = tier;
     }
     let current =
         |(name, it): (String, _)| (authorization.renames.limits.current(&name).to_owned(), it);
@@ -61,7 +70,11 @@ pub(super) fn apply(
     }
     check_count("labels", client.labels.len())?;
     if let Some(providers) = providers {
-        client.providers = texts("providers", providers)?;
+        let providers = texts("providers", providers)?;
+        for name in providers.iter().filter(|name| !client.accepts(name)) {
+            known_names::require_provider(active, name)?;
+        }
+        client.providers = providers;
     }
     client.is_suspended = status.map_or(client.is_suspended, |it| it == ClientStatus::Suspended);
     Ok(client)

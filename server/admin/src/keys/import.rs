@@ -1,6 +1,6 @@
 //! Imports external API keys, all or none per call.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tollgate_admin_api::keys::{IMPORTED_MAX, validate_key_text};
 use tollgate_admin_api::op::{self, ImportEntry, ImportKeysRequest};
@@ -46,12 +46,10 @@ impl Handle<op::ImportKeys> for KeyHandler<'_> {
 }
 
 impl KeyHandler<'_> {
-    /// Warns once of each unknown tier, and of each key whose attributes do not apply as given.
+    /// Warns of each key whose attributes do not apply as given.
     fn import_warnings(&self, keys: &[ExternalKey], lifetimes: &[u64]) -> Vec<String> {
         let active = self.decider.active();
-        let tiers: BTreeSet<_> = keys.iter().filter_map(|key| key.spec.tier.as_deref()).collect();
-        let mut all: Vec<_> =
-            tiers.iter().filter_map(|tier| warnings::tier(&active, tier)).collect();
+        let mut all = Vec::new();
         let mut first_uses = BTreeMap::new();
         for (at, (key, lifetime)) in keys.iter().zip(lifetimes).enumerate() {
             let first = *first_uses.entry(&key.text).or_insert(at);
@@ -91,7 +89,8 @@ impl KeyHandler<'_> {
                 Some(ApiKey { client: owner, .. }) if owner != spec.client => Err(
                     ApiError::conflict(format!("this API key already belongs to client `{owner}`")),
                 ),
-                _ => Ok(spec),
+                Some(_) => Ok(spec),
+                None => self.check_new_key(&spec).map(|()| spec),
             });
             let spec = spec.map_err(|error| error.at(&format!("keys[{at}]")))?;
             Ok(ExternalKey { text: key, spec })

@@ -12,20 +12,20 @@ use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_admin_api::op::{self, CreateKeyRequest};
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
 use tollgate_auth::{ApiKey, QuotaOverride};
-use tollgate_config::KeyQuotaText;
+use tollgate_config::{KeyQuotaText, excerpt};
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent, NOTHING};
 use tollgate_registry::{
-    IdempotentIssue, IssuedKey, KeyError, KeyUse, KeyUses, Registry, TrailEntry,
+    IdempotentIssue, IssuedKey, KeyError, KeySpec, KeyUse, KeyUses, Registry, TrailEntry,
 };
 use tollgate_service::decide::{DecideError, Decider};
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::KeyValidator;
 use crate::error::{ApiError, ApiResult};
-use crate::request::{Call, Handle, Write, non_empty};
-use crate::{caller, warnings};
+use crate::request::{Call, Handle, Write};
+use crate::{caller, known_names, warnings};
 
 /// How long the previous secret stays valid after a rotation, by default.
 const OVERLAP_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -74,13 +74,15 @@ impl Handle<op::ChangeKey> for KeyHandler<'_> {
         let Write { actor, dry_run } = call.write(op.dry_run);
         let op::ChangeKey { ref id, body: request, .. } = op;
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
-        let (tier, expires) = (request.tier.as_deref(), request.expires_seconds);
-        let mut warnings = self.request_warnings(tier.unwrap_or_default(), expires.unwrap_or(0));
+        let mut warnings = self.lifetime_warnings(request.expires_seconds.unwrap_or(0));
         let change = KeyValidator::new(&active, now).change(request)?;
         let overrides = change.numbers.iter().flatten();
         warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
         self.find(id).await?;
         let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
+        if after.tier != before.tier {
+            self.check_tier(&after.client, after.tier.as_deref())?;
+        }
         if !dry_run {
             let log = |write: fn(&AuditEvent<'_>), before: &ApiKey, after: &ApiKey| {
                 let mut texts = [describe(before), describe(after)];
@@ -135,13 +137,11 @@ impl KeyHandler<'_> {
     ) -> ApiResult<KeyIssued> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let authorization = &active.authorization;
-        let mut warnings = self.request_warnings(&request.tier, request.expires_seconds);
+        let mut warnings = self.lifetime_warnings(request.expires_seconds);
         let spec = KeyValidator::new(&active, now).spec(request)?;
         warnings.extend(spec.numbers.iter().filter_map(|own| warnings::burst(&active, own)));
-        let row = |key: &ApiKey| {
-            warnings.extend(warnings::replaced_tier(&active, key));
-            KeyRow { warnings, is_never_used: true, ..row(key, now) }
-        };
+        self.check_new_key(&spec)?;
+        let row = |key: &ApiKey| KeyRow { warnings, is_never_used: true, ..row(key, now) };
         if dry_run {
             // The real key will get another ID.
             return Ok(self.issued(row(&spec.into_key("", now)), None));
@@ -220,11 +220,13 @@ impl KeyHandler<'_> {
     fn row(&self, key: &ApiKey, now: Wall) -> KeyRow {
         let active = self.decider.active();
         let authorization = &active.authorization;
-        // Where no tier has quotas, tiers serve policies or upstreams: one warning at creation does.
+        // Where no tier has quotas, the keys of earlier versions have tiers as labels.
         let tier = key.tier.iter().filter(|_| !authorization.tiers.is_empty());
         let ignored = key.overrides.iter().filter_map(|own| warnings::own_rate(&active, own));
         let warnings = tier.filter_map(|tier| warnings::tier(&active, tier)).chain(ignored);
-        let warnings = warnings.chain(warnings::replaced_tier(&active, key));
+        let replaced =
+            key.tier.as_ref().and_then(|it| warnings::replaced_tier(&active, &key.client, it));
+        let warnings = warnings.chain(replaced);
         let KeyUse { last, unused_since } = self.registry.key_uses().of(key);
         KeyRow {
             warnings: warnings.collect(),
@@ -234,12 +236,32 @@ impl KeyHandler<'_> {
         }
     }
 
-    /// Warnings about the tier and the lifetime that a request sets; empty and 0 set none.
-    fn request_warnings(&self, tier: &str, expires_seconds: u64) -> Vec<String> {
-        let tier = non_empty(tier).and_then(|tier| warnings::tier(&self.decider.active(), tier));
-        let clocks = warnings::clocks(self.decider, "this key may expire early");
-        let clocks = clocks.filter(|_| expires_seconds > 0);
-        tier.into_iter().chain(warnings::lifetime(expires_seconds)).chain(clocks).collect()
+    /// Refuses a key that would not work as it is described.
+    fn check_new_key(&self, spec: &KeySpec) -> ApiResult<()> {
+        if self.registry.is_deleted_client(&spec.client) {
+            return Err(ApiError::conflict(format!(
+                "client `{}` was deleted; first add it again with `tollgate clients create`",
+                excerpt(&spec.client)
+            )));
+        }
+        self.check_tier(&spec.client, spec.tier.as_deref())
+    }
+
+    /// Refuses a tier that would have no effect on a key of this client.
+    fn check_tier(&self, client: &str, tier: Option<&str>) -> ApiResult<()> {
+        let Some(tier) = tier else { return Ok(()) };
+        let active = self.decider.active();
+        known_names::require_tier(&active, tier)?;
+        known_names::refuse(warnings::replaced_tier(&active, client, tier))
+    }
+
+    /// Warnings about the lifetime that a request sets; 0 sets none.
+    fn lifetime_warnings(&self, expires_seconds: u64) -> Vec<String> {
+        let mut all = Vec::from_iter(warnings::lifetime(expires_seconds));
+        if expires_seconds > 0 {
+            all.extend(warnings::clocks(self.decider, "this key may expire early"));
+        }
+        all
     }
 }
 

@@ -1,8 +1,9 @@
 //! Tests the warnings and refusals when API keys are created, updated or imported.
 
+use tollgate_auth::{ClientStore as _, KeyStatus};
 use tollgate_proto::v1::{
-    ApiKey, ApiKeyIssued, CreateApiKeyRequest, ListApiKeysResponse, ListUnusedApiKeysRequest,
-    SetApiKeyNetworksRequest, UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
+    ApiKey, ListApiKeysResponse, ListUnusedApiKeysRequest, SetApiKeyNetworksRequest,
+    UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
 };
 use tollgate_registry::access::Caller;
 use tollgate_service::authorize::{SharedAuthState, testing};
@@ -10,40 +11,51 @@ use tollgate_service::authorize::{SharedAuthState, testing};
 use crate::fixture::Fixture;
 use crate::grpc::tests::{OPERATOR, call, run};
 
-/// A key with such a tier is valid: policies and upstreams may know it.
 #[test]
-fn unknown_tier_warns_with_suggestion() {
-    let is_warning = |warnings: &[String]| {
-        let [warning] = warnings else { return false };
-        warning.contains("`Gold`") && warning.contains("`gold`")
-    };
+fn unknown_tier_fails_with_suggestion() {
     let fixture = Fixture::new();
+    let key = format!("/v1/keys/{}", fixture.key());
     run(async {
-        for (tier, warns) in [("Gold", true), ("gold", false), ("", false)] {
-            let (client, tier) = ("acme".to_owned(), tier.to_owned());
-            let message = CreateApiKeyRequest { client, tier: tier.clone(), ..Default::default() };
-            let issued: ApiKeyIssued =
-                call(&fixture, OPERATOR, "CreateApiKey", &message).await.unwrap();
-            let created = issued.api_key.unwrap();
-            assert_eq!((is_warning(&created.warnings), &created.tier), (warns, &tier));
-            let message = UpdateApiKeyRequest {
-                id: created.id,
-                tier: Some(tier.clone()),
-                ..Default::default()
-            };
-            let key: ApiKey = call(&fixture, OPERATOR, "UpdateApiKey", &message).await.unwrap();
-            assert_eq!(is_warning(&key.warnings), warns);
-
+        for (tier, fails) in [("Gold", true), ("gold", false), ("", false)] {
+            let change = format!(r#"{{"tier": "{tier}"}}"#);
             let of = format!(r#"{{"client": "acme", "tier": "{tier}"}}"#);
             let import = format!(r#"{{"keys": [{{"key": "sk-elsewhere{tier}", "of": {of}}}]}}"#);
-            for (path, body) in [("/v1/keys", &of), ("/v1/keys/import", &import)] {
-                let response = fixture.call(OPERATOR, "POST", path, body).await;
+            for (method, path, body) in [
+                ("POST", "/v1/keys", &of),
+                ("POST", "/v1/keys/import", &import),
+                ("PATCH", &key, &change),
+                ("PUT", "/v1/clients/bolt", &change),
+            ] {
+                let response = fixture.call(OPERATOR, method, path, body).await;
                 let text = String::from_utf8_lossy(&response.body);
-                assert!(response.head.status.is_success(), "{text}");
-                assert_eq!(text.contains("`gold`"), warns, "{text}");
+                assert_eq!(response.head.status, if fails { 400 } else { 200 }, "{text}");
+                assert_eq!(text.contains("`gold`"), fails, "{text}");
             }
         }
     });
+}
+
+#[test]
+fn deleted_client_stays_locked_out() {
+    let fixture = Fixture::new();
+    let id = fixture.key();
+    let is_denied = || fixture.registry.client("acme").is_some_and(|it| it.is_suspended);
+    run(async {
+        let status = async |method, path, body| {
+            fixture.call(OPERATOR, method, path, body).await.head.status.as_u16()
+        };
+        assert_eq!(status("PUT", "/v1/clients/acme", r#"{"tier": "gold"}"#).await, 200);
+        assert_eq!(status("POST", "/v1/keys", r#"{"client": "acme", "tier": "free"}"#).await, 400);
+        assert_eq!(status("DELETE", "/v1/clients/acme", "").await, 200);
+        assert!(is_denied());
+        assert_eq!(status("GET", "/v1/clients/acme", "").await, 404);
+        assert_eq!(status("PATCH", "/v1/clients/acme", r#"{"status": "active"}"#).await, 404);
+        assert_eq!(status("POST", "/v1/keys", r#"{"client": "acme"}"#).await, 409);
+        assert_eq!(status("PUT", "/v1/clients/acme", r#"{"providers": ["key"]}"#).await, 400);
+        assert_eq!(status("PUT", "/v1/clients/acme", "{}").await, 200);
+    });
+    assert!(!is_denied());
+    assert_eq!(fixture.registry.get_key(&id).unwrap().status, KeyStatus::Revoked);
 }
 
 #[test]

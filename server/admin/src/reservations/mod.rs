@@ -23,6 +23,7 @@ use tollgate_telemetry::time_format;
 use crate::codes;
 use crate::counters::{format_key, label_contains};
 use crate::error::{ApiError, ApiResult};
+use crate::known_names;
 use crate::request::{Call, Handle, ROWS_MAX, Write, non_empty, parse_counter_key};
 use crate::reservation_alias::listed_id;
 use crate::top_k::TopK;
@@ -173,12 +174,12 @@ pub(crate) async fn release(
             return Err(ApiError::bad_request(message));
         }
     };
+    known_names::refuse(warnings(&request).pop())?;
     let released = match dry_run {
         true => found.reservations,
         false => release_rows(decider, found.reservations, actor).await?,
     };
-    let (more, warnings) = (found.next.is_some(), warnings(&request));
-    Ok(ReservationsReleased { released, dry_run, more, warnings })
+    Ok(ReservationsReleased { released, dry_run, more: found.next.is_some(), warnings: Vec::new() })
 }
 
 /// Releases the reservations of one counter, however many calls that takes, or previews that.

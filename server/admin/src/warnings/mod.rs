@@ -1,9 +1,9 @@
 //! Warnings about values that are valid but probably mistaken: names that refer to nothing, and
 //! times in the wrong unit.
 //!
-//! They are not errors, because the configuration that defines a name may be loaded later.
+//! Queries and stored records get them as warnings. `known_names` refuses a write of such a name.
 
-use tollgate_auth::{ApiKey, Client, Issuer, KeyQuota, LimitAttribute, QuotaOverride};
+use tollgate_auth::{Client, Issuer, KeyQuota, LimitAttribute, QuotaOverride};
 use tollgate_config::{LEEWAY_MAX, did_you_mean, excerpt, truncate};
 use tollgate_core::limit::Unit;
 use tollgate_core::plan::INLINE_LABEL;
@@ -20,9 +20,6 @@ const YEAR_SECONDS: u64 = 365 * 24 * 60 * 60;
 /// The longest lifetime that is taken at face value. Four days in milliseconds exceed it, and so
 /// does any current Unix time.
 const LIFETIME_YEARS_MAX: u64 = 10;
-
-/// September 2001. A smaller number is a duration rather than a Unix time.
-const UNIX_SECONDS_MIN: u64 = 1_000_000_000;
 
 /// Warns that the time is in doubt, which has this `effect`.
 pub(crate) fn clocks(decider: &Decider, effect: &str) -> Option<String> {
@@ -47,12 +44,13 @@ pub(crate) fn tier(active: &ActiveConfig, tier: &str) -> Option<String> {
 }
 
 /// Warns of a key's tier that its client's record replaces.
-pub(crate) fn replaced_tier(active: &ActiveConfig, key: &ApiKey) -> Option<String> {
-    let (own, client) = (key.tier.as_ref()?, active.authorization.client(&key.client)?);
+pub(crate) fn replaced_tier(active: &ActiveConfig, client: &str, own: &str) -> Option<String> {
+    let client = active.authorization.client(client)?;
     let tiers = &active.authorization.renames.tiers;
     let tier = Some(tiers.current(client.tier.as_ref()?)).filter(|it| *it != tiers.current(own))?;
     Some(format!(
-        "the API key's tier `{}` has no effect, because its client has tier `{}`",
+        "the API key's tier `{}` has no effect, because its client has tier `{}`; omit it, or \
+         change the client with `tollgate clients set`",
         excerpt(own),
         excerpt(tier)
     ))
@@ -223,22 +221,19 @@ pub(crate) fn lifetime(seconds: u64) -> Option<String> {
     })
 }
 
-/// Warns of an `issued_before` that revokes future tokens, or none.
+/// Warns of an `issued_before` that revokes future tokens.
 pub(crate) fn issued_before(seconds: u64, now: Wall) -> Option<String> {
-    let problem = if seconds > now.plus(LEEWAY_MAX).as_nanos() / NANOS_PER_SECOND {
-        "the time is in the future, so the user's new JWTs are also revoked until you delete the \
-         revocation"
-    } else if seconds < UNIX_SECONDS_MIN {
-        "the time is decades in the past, so none of the user's current JWTs is revoked"
-    } else {
-        return None;
-    };
-    let unit = "expected a Unix time in seconds, not milliseconds or a duration";
-    Some(format!("`issued_before` is {seconds}: {problem}; {unit}"))
+    (seconds > now.plus(LEEWAY_MAX).as_nanos() / NANOS_PER_SECOND).then(|| {
+        format!(
+            "`issued_before` is {seconds}: the time is in the future, so the user's new JWTs are \
+             also revoked until you delete the revocation; expected a Unix time in seconds, not \
+             milliseconds"
+        )
+    })
 }
 
 /// The closest of the known names, or else a list of them; `None` if `name` is one of them.
-fn help_unless_known<'a>(
+pub(crate) fn help_unless_known<'a>(
     noun: &str,
     name: &str,
     known: impl Iterator<Item = &'a str>,

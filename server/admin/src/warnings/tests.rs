@@ -59,22 +59,29 @@ fn unknown_names_in_filters_warn() {
 }
 
 #[test]
-fn revocation_of_unknown_issuer_warns() {
+fn write_for_unknown_issuer_fails() {
     let fixture = fixture();
     for (issuer, expected) in [
         ("https://idp.example.com/", ""),
         ("https://t.example.com/acme", ""),
         ("https://idp.example.com", "`https://idp.example.com/`"),
-        ("https://t.example.com/{tenantid}", "{tenantid}"),
+        ("https://t.example.com/{tenantid}", "placeholder"),
+        ("none", "`none`"),
     ] {
-        let text = warnings(&fixture, "/v1/revocations", &json!({"issuer": issuer, "user": "ann"}));
-        assert!(text.contains(expected) && text.is_empty() == expected.is_empty(), "{text}");
+        let revocation = json!({"issuer": issuer, "user": "ann"});
+        let block = json!({"issuer": issuer, "user": "ann", "reason": "r"});
         run(async {
+            for (path, body) in [("/v1/revocations", revocation), ("/v1/blocks", block)] {
+                let answer = fixture.call(OPERATOR, "POST", path, &body.to_string()).await;
+                let text = String::from_utf8_lossy(&answer.body);
+                assert_eq!(answer.head.status.is_success(), expected.is_empty(), "{text}");
+                assert!(text.contains(expected), "{text}");
+            }
             let (issuer, token) = (issuer.to_owned(), "t".to_owned());
             let message = RevokeTokensRequest { issuer, token, ..Default::default() };
-            let made: Revocation =
-                call(&fixture, OPERATOR, "RevokeTokens", &message).await.unwrap();
-            assert_eq!(made.warnings.concat(), text);
+            let made: Result<Revocation, _> =
+                call(&fixture, OPERATOR, "RevokeTokens", &message).await;
+            assert_eq!(made.is_ok(), expected.is_empty());
         });
     }
 }
@@ -89,7 +96,6 @@ fn times_in_milliseconds_warn() {
         ("revocations", revocation, "", "expires_seconds", month),
         ("keys", json!({"client": "a"}), "", "expires_seconds", month),
         ("keys/import", import, "/keys/0/of", "expires_seconds", month),
-        ("reservations/release", json!({}), "", "lasts_seconds", 60),
     ] {
         for (value, warns) in [(seconds, false), (seconds * 1_000, true)] {
             body.pointer_mut(at).unwrap()[field] = value.into();
@@ -119,8 +125,6 @@ fn rate_for_removed_limit_warns() {
     testing::load(&fixture.decider, &SharedAuthState::none(), "limits: {}");
     let listed = handle(fixture.api.keys(), with_query::<op::ListKeys>("")).unwrap();
     assert!(listed.keys[0].warnings.concat().contains("`plan`"), "{listed:?}");
-    let text = warnings(&fixture, "/v1/keys", &json!({"client": "a", "tier": "gold"}));
-    assert!(text.contains("`gold`") && !text.contains("`free`"), "{text}");
 }
 
 #[test]

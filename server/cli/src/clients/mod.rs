@@ -61,9 +61,10 @@ Examples:
   tollgate clients resume acme";
 
 const DELETE_HELP: &str = "\
-The client's API keys and JWTs keep working, with their own tiers, even if it
-was suspended. Its credits and history stay; `tollgate counters purge` deletes
-them.
+The client's API keys are revoked for good. Its JWTs and certificates are denied
+until you create the client again. To keep its access and only remove its terms,
+use `tollgate clients set`. Its credits and history stay; `tollgate counters
+purge` deletes them.
 
 Examples:
   tollgate clients delete acme --yes";
@@ -130,7 +131,7 @@ enum ClientsCommand {
     /// End a client's suspension
     #[command(after_help = RESUME_HELP)]
     Resume(Target),
-    /// Delete a client's record
+    /// Delete a client, and revoke its API keys
     #[command(after_help = DELETE_HELP)]
     Delete {
         /// Name of the client
@@ -251,7 +252,7 @@ impl ClientsArgs {
             ClientsCommand::Resume(target) => change(target, status(ClientStatus::Active)),
             ClientsCommand::Delete { name, consent } => {
                 let command = format!("tollgate clients delete {:?}", sanitize(&name));
-                let change = format!("delete the record of client `{name}`");
+                let change = format!("delete client `{name}` and revoke its API keys");
                 let dry_run = consent.confirm(&change, &name, &command)? == RunMode::DryRun;
                 node.call(&op::DeleteClient { name, dry_run })
             }

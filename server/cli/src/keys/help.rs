@@ -16,9 +16,9 @@ With the default `authorization.api_keys.prefix`, a key matches
 `tg_[0-9A-Za-z]{10}_[0-9A-Za-z]{49}`. The group of ten characters is its public
 ID. A key never expires unless you pass `--expires`.
 
-`--limit` overrides the tier's quota, which overrides the limit's own. An
-unknown tier is accepted with a warning. Keys survive a restart of all nodes
-only with `node.data_dir` or `cluster.data_dir`.
+`--limit` overrides the tier's quota, which overrides the limit's own. The
+configuration must have the tier, at least as `NAME: {}`. Keys survive a restart
+of all nodes only with `node.data_dir` or `cluster.data_dir`.
 
 Examples:
   tollgate keys create --client acme --tier pro

@@ -45,8 +45,9 @@ section! {
         /// Time for which the agent accepts cached API keys without contact to a node. 0s disables
         /// the limit. Default: 2s.
         ///
-        /// After that time, requests with API keys get 503. On an agent, this key replaces
-        /// `authorization.max_staleness`.
+        /// After that time, requests with API keys get 503. So do all other requests that
+        /// `authorization.max_staleness` describes, but only after 10s unless you set this key. On an
+        /// agent, this key replaces that one.
         pub(crate) max_staleness: Millis<0, DAY, { 2 * SECOND }>,
     }
 }

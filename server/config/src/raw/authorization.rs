@@ -95,11 +95,13 @@ section! {
         pub(crate) exempt: Vec<String>,
         /// Creation, storage and brute-force protection of API keys.
         pub(crate) api_keys: RawApiKeys,
-        /// Time without contact to the cluster after which a node rejects API keys and admin tokens
-        /// with 503. 0s disables the check. Default: 10s.
+        /// Time without contact to the cluster after which a node rejects requests on routes, and
+        /// admin tokens, with 503. 0s disables the check. Default: 10s.
         ///
-        /// JWTs are rejected only if their provider has `strict_revocation`. The admin socket keeps
-        /// working.
+        /// The node may have missed revocations and blocks by then, so it also ends open streams.
+        /// It still accepts the JWTs of a provider with `strict_revocation: false`. Requests without
+        /// a credential pass if their route has `on_unavailable: allow`, or if all its limits have
+        /// `allow` or `local`. The admin socket keeps working.
         pub(crate) max_staleness: Millis<0, DAY, { 10 * SECOND }>,
         /// Revoked JWTs. Each entry has `issuer` and either `id`, or `user` and `issued_before`.
         /// Default: none. Range: at most {REVOCATIONS_MAX} entries.

@@ -165,10 +165,12 @@ pub(crate) struct RawJwt {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) required_claims: Option<Vec<String>>,
-    /// Rejects JWTs with 503 while this node's revocations are older than
-    /// `authorization.max_staleness`. Otherwise the node uses the revocations that it has. Default:
-    /// false.
-    #[serde(default)]
+    /// Rejects JWTs with 503 while this node's revocations and blocks are older than
+    /// `authorization.max_staleness`. Default: true.
+    ///
+    /// With `false`, a node that is cut off from its cluster goes on accepting JWTs, also those that
+    /// were revoked or blocked in the meantime.
+    #[serde(default = "super::yes")]
     pub(crate) strict_revocation: bool,
     /// Handling of JWTs that the `cnf` claim binds to a key of their holder. Default: `verify`.
     #[serde(default)]

@@ -87,13 +87,15 @@ pub(crate) struct RawRoute {
     /// ext_proc renew their holds, and ignore this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hold_for: Option<Millis<{ millis(HOLD_MIN) }, { millis(HOLD_MAX) }>>,
-    /// Whether the edge ends an open WebSocket, stream or upload when its token expires, after the
-    /// provider's `leeway`. Default: false.
+    /// Whether the edge and ext_proc end an open request when its token or client certificate
+    /// expires, after the provider's `leeway`. Default: only streams end.
     ///
-    /// A revocation, block or suspension always ends them. See
-    /// `docs/concepts/edge.md#open-streams`.
-    #[serde(default)]
-    pub(crate) close_on_token_expiry: bool,
+    /// WebSockets, event streams and gRPC streams end, whereas uploads, downloads and answers with a
+    /// cost from the response may finish. With `true` all of them end, and with `false` none.
+    ///
+    /// A withdrawal of access always ends them. See `docs/concepts/edge.md#open-streams`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) close_on_token_expiry: Option<bool>,
     /// Forwards requests to an upstream. `upstream: shop` is short for `upstream: {service: shop}`.
     /// Default: none.
     #[serde(default)]

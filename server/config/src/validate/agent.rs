@@ -18,6 +18,9 @@ use crate::agent::AgentHttp;
 use crate::raw::{self, RawAgent};
 use crate::{Agent, Component};
 
+/// Long enough for an election or a node's restart, which must not fail all requests.
+const OUTAGE_DEFAULT: Duration = Duration::from_secs(10);
+
 /// How long a call waits on a fast network: longer than a node waits for its cluster. An attempt
 /// gets half of its upstream's timeout.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_250);
@@ -40,6 +43,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) ->
     }
     let field = section.key("max_staleness");
     let staleness_max = field.duration(raw.max_staleness);
+    let outage_max = if field.is_written() { staleness_max } else { OUTAGE_DEFAULT };
     // The stand-in for an invalid address is never used: the issue is recorded.
     let unused = SocketAddr::from(([127, 0, 0, 1], 0));
     Agent {
@@ -51,6 +55,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &RawAgent, inputs: &mut Inputs) ->
         admin: admin.unwrap_or(unused),
         grants_leases: raw.grant_leases,
         staleness_max: (!staleness_max.is_zero()).then_some(staleness_max),
+        outage_max: (!outage_max.is_zero()).then_some(outage_max),
     }
 }
 

@@ -28,10 +28,10 @@ pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route)
         );
     }
     warn_about_missing_challenge(field, raw);
-    if raw.close_on_token_expiry && (raw.auth == "none" || !raw.has_action()) {
+    if raw.close_on_token_expiry == Some(true) && raw.auth == "none" {
         field.key("close_on_token_expiry").warn(
             "`close_on_token_expiry` has no effect on this route",
-            "set it on a route that takes tokens and has an `upstream`; only the edge ends streams",
+            "set it on a route that takes tokens or client certificates",
         );
     }
     let (section, edits) = (field.key("response_headers"), &raw.response_headers);

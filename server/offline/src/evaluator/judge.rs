@@ -86,7 +86,8 @@ impl Judge {
         let is_no_key = logged.as_ref().is_some_and(|it| it.is_no_key);
         authorizer.assign_providers(route, identity.as_mut_slice(), is_no_key);
         authorizer.assign_providers(route, &mut credentials, false);
-        let assumed = Assumptions { identity: identity.map(Arc::new), credentials, logged };
+        let assumed =
+            Assumptions { identity: identity.map(Arc::new), credentials, logged, confirmed: None };
         let probe =
             Probe::new(assumed, request.log.as_ref().map_or("", |log| &log.limits), is_retry);
         let on_result = |mut result: AuthzResult<'_>| {

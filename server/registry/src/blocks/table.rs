@@ -85,7 +85,8 @@ impl BlockTable {
         })
     }
 
-    /// The active block of a user. One that names an issuer needs an identity from that issuer.
+    /// The active block of a user. One that names an issuer spares the identities of other issuers.
+    /// A call that has only a name may be that user's, so it is denied.
     pub fn for_user(
         &self,
         name: &str,
@@ -101,7 +102,7 @@ impl BlockTable {
                                 && self.covers(&block.scope, &identity.provider, own)
                     })
                 };
-                issuer.is_empty() || identity.is_some_and(is_covered)
+                issuer.is_empty() || identity.is_none_or(is_covered)
             }
             BlockTarget::Client(_) | BlockTarget::Network(_) => false,
         })

@@ -163,6 +163,10 @@ impl RecordFollower {
         }
         let age = checked_age(&status, node)?;
         self.follow_time(nodes, &status, sent_at);
+        nodes.compare_routes(
+            self.decider.active().authorization.version.id,
+            &status.routes_versions,
+        );
         cache.store(&probe, &status);
         for records in cache.unconfirmed(status.revision).chunks(RECORDS_MAX) {
             let request = ReadRecordsRequest::new(records.to_vec());

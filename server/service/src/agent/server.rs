@@ -32,7 +32,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest, Shortage};
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::ledger::leases::LeaseRequest;
-use crate::route_sync::limits_for_agent;
+use crate::route_sync::{limits_for_agent, version_ids};
 use crate::snapshot::Lag;
 use crate::snapshot::RecordUse;
 
@@ -347,6 +347,7 @@ impl AgentService {
             agents,
             voters,
             refunds_once: Some(true),
+            routes_versions: version_ids(decider),
             ..records
         }))
     }

@@ -1,11 +1,10 @@
 //! Builds the authorization state from a configuration.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tollgate_auth::jwks::{KeyStore, log_skipped_key};
-use tollgate_auth::jwt::{self, RevocationKey, Revocations};
-use tollgate_auth::{ApiKeyStore as _, ApiKeys, Authorizer, HttpProvider, Provider, ProviderKind};
+use tollgate_auth::jwt::{self, RevocationKey, RevocationList, Revocations};
+use tollgate_auth::{ApiKeys, Authorizer, HttpProvider, Provider, ProviderKind};
 use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_config::stranded::Definitions;
@@ -13,8 +12,8 @@ use tollgate_core::path::PathOptions;
 use tollgate_edge::{DenialFormats, Route};
 use tollgate_registry::Registry;
 
-use super::file_revocations::ListedRevocations;
 use super::{Authorization, SharedAuthState};
+use crate::events::{self, log};
 use crate::snapshot::ValueSources;
 
 /// Builds the state for `config`; keys come from `sources`.
@@ -22,10 +21,17 @@ pub fn authorization(
     config: &tollgate_config::Authorization,
     sources: &SharedAuthState,
 ) -> Authorization {
-    let listed = sources.revoked.lock().update(config);
-    let registry = Arc::clone(&sources.registry);
-    let revoked: Arc<dyn Revocations> =
-        Arc::new(CombinedRevocations { listed, registry, staleness_max: config.staleness_max });
+    if let Err(error) = sources.revoked.replace(config.revoked.clone()) {
+        log!(
+            events::REVOCATIONS_REFUSED,
+            %error,
+            "cannot apply `authorization.revoked`; the previous revocations stay active"
+        );
+    }
+    let revoked: Arc<dyn Revocations> = Arc::new(CombinedRevocations {
+        listed: Arc::clone(&sources.revoked),
+        registry: Arc::clone(&sources.registry),
+    });
     let providers = config
         .providers
         .iter()
@@ -146,18 +152,13 @@ fn provider(
 
 /// JWT revocations from the configuration and from operators.
 struct CombinedRevocations {
-    listed: ListedRevocations,
+    listed: Arc<RevocationList>,
     registry: Arc<Registry>,
-    staleness_max: Option<Duration>,
 }
 
 impl Revocations for CombinedRevocations {
     fn is_revoked(&self, token: RevocationKey<'_>) -> bool {
         self.listed.is_revoked(token) || self.registry.is_revoked(token)
-    }
-
-    fn is_stale(&self) -> bool {
-        self.registry.is_older_than(self.staleness_max, self.registry.now())
     }
 
     fn is_cut_off(&self) -> bool {

@@ -45,6 +45,6 @@ impl AuthzService {
 }
 
 /// Whether a request may pass without any record, as at a standalone edge without its nodes.
-fn is_open(allowed: &Authorized<'_>) -> bool {
+pub(super) fn is_open(allowed: &Authorized<'_>) -> bool {
     allowed.fails_open() && allowed.identity().is_anonymous
 }

@@ -88,7 +88,7 @@ pub(crate) fn response<R>(
             });
         }
     };
-    if !allowed.identity().is_anonymous && request.context_value(EDGE_KEY).is_some() {
+    if allowed.identity().has_proof() && request.context_value(EDGE_KEY).is_some() {
         metadata.push((PROOF_METADATA, allowed.identity().encode_proof().into()));
     }
     let mut mutations = allowed.mutations(request);

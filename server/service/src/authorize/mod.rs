@@ -3,6 +3,7 @@
 //! `envoy.rs` and `forward_auth.rs` parse requests and encode verdicts; this module decides, counts
 //! and logs. Only a [`AuthVerdict`] can allow a request.
 
+mod admitted;
 mod applied;
 #[cfg(test)]
 mod attacks_tests;
@@ -15,12 +16,12 @@ mod envoy;
 mod envoy_body;
 mod error_format;
 mod failure_bans;
-mod file_revocations;
 mod forward_auth;
 mod limit_result;
 mod limits;
 mod logged_limits;
 mod matched_limits;
+mod newest_rules;
 mod observe;
 mod overrule;
 mod own_quotas;
@@ -55,6 +56,8 @@ use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics::AuthCounters;
 use tollgate_telemetry::trace::{ParentSpan, Tracer};
 
+pub(crate) use self::admitted::copy_request;
+pub use self::admitted::{Admitted, copied_request};
 pub use self::applied::LimitReport;
 pub use self::build::authorization;
 pub use self::context_keys::{
@@ -77,7 +80,7 @@ use self::passthrough::Passthrough;
 pub use self::preview::{LimitPreview, PreviewedCounter, preview_limits};
 pub use self::probe::{CountedLimit, Findings, Probe, UnevaluatedLimit};
 pub use self::queue::Queue;
-pub use self::recheck::{Admitted, WITHDRAWALS};
+pub use self::recheck::{WITHDRAWALS, parse_withdrawal};
 pub use self::result::AuthzResult;
 use self::route_version::RouteVersion;
 pub use self::shared_state::SharedAuthState;
@@ -237,19 +240,15 @@ impl AuthzService {
             } else if let Some(denied) = version.denial() {
                 (verdict, stale) = (early_denial(denied), Some(Retry::After(Duration::ZERO)));
             } else {
-                let newest = &active.authorization.authorizer;
-                let routes = previous.map_or(newest, |previous| &previous.authorizer);
-                let authorized = match self.decider.nodes() {
-                    None => routes.evaluate(newest, request, asker.assumed(), time).await,
-                    Some(nodes) => {
-                        out_of_line(|| {
-                            self.authorize_cached(nodes, routes, newest, request, deadline)
-                        })
-                        .await
-                    }
+                let authorized = if version.is_other() || self.decider.nodes().is_some() {
+                    let newest = authorization;
+                    out_of_line(|| self.authorize_twice(newest, version, request, deadline)).await
+                } else {
+                    let newest = &authorization.authorizer;
+                    newest.evaluate(newest, request, asker.assumed(), time).await
                 };
                 verdict = self.passthrough.enforce(request, authorized);
-                overrule(authorization, request, &mut verdict, time);
+                overrule(active, request, &mut verdict, time);
                 limits.after_auth(&verdict, &mut limited).await;
             }
             let mut headers = limited.headers();

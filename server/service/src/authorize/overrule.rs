@@ -1,24 +1,30 @@
-//! Denies requests for reasons that no route has: a block, or clocks that disagree.
+//! Denies requests for reasons that no route has: a block, records that may lack one, or clocks
+//! that disagree.
 
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, reasons};
+use tollgate_core::limit::OnUnavailable;
 use tollgate_core::time_range::TimeRange;
 
 use super::applied::LimitReport;
-use crate::snapshot::Authorization;
+use super::cached_records::is_open;
+use crate::snapshot::ActiveConfig;
 
-/// Denies a verdict whose user or client is blocked, whatever its policies say, or whose limits
-/// depend on which clock is right.
+/// Denies a verdict whose user or client is blocked, whatever its policies say, or may have been
+/// since the last contact with the cluster, or whose limits depend on which clock is right.
 #[inline]
 pub(super) fn overrule(
-    authorization: &Authorization,
+    active: &ActiveConfig,
     request: &AuthRequest<'_>,
     verdict: &mut AuthVerdict<'_>,
     TimeRange { earliest, latest }: TimeRange,
 ) {
+    let authorization = &*active.authorization;
     let limits_at = |now| LimitReport::summary(authorization, request, verdict, now);
     let block = authorization.blocks.for_identity(verdict.identity.as_deref(), earliest);
     let reason = if block.is_some() {
         reasons::BLOCKED
+    } else if authorization.is_stale() && needs_current_records(active, verdict) {
+        reasons::STALE_REVOCATIONS
     } else if earliest != latest
         && verdict.outcome.is_ok()
         && limits_at(earliest) != limits_at(latest)
@@ -28,4 +34,18 @@ pub(super) fn overrule(
         return;
     };
     verdict.deny(Denial::new(reason));
+}
+
+/// Whether the request is allowed, and the file does not say that it passes in an outage.
+#[cold]
+fn needs_current_records(active: &ActiveConfig, verdict: &AuthVerdict<'_>) -> bool {
+    let Ok(allowed) = &verdict.outcome else { return false };
+    if !allowed.identity().is_anonymous {
+        return !active.authorization.authorizer.accepts_stale_revocations(allowed.identity());
+    }
+    let named = active.named_rules().map_or(&[][..], |rules| rules.nodes());
+    let used = named.iter().filter(|node| verdict.limits.iter().any(|it| it.has_name(&node.value)));
+    let choices = Vec::from_iter(used.flat_map(|node| &node.limits).map(|it| it.on_unavailable));
+    let passes = |choice: &_| matches!(choice, OnUnavailable::Allow | OnUnavailable::Local);
+    !is_open(allowed) && (choices.is_empty() || !choices.iter().all(passes))
 }

@@ -69,7 +69,7 @@ pub async fn preview_limits(
     let (now, blocks) = (time.earliest, &active.authorization.blocks);
     let block = blocks.for_address(request.source, now);
     let block = block.or_else(|| blocks.for_identity(verdict.identity.as_deref(), now));
-    overrule(&active.authorization, request, verdict, time);
+    overrule(active, request, verdict, time);
     let limits =
         RequestLimits { preview: Some(&log), ..RequestLimits::new(decider, active, request, now) };
     let mut result = LimitResult::default();

@@ -1,7 +1,7 @@
 //! Finds out whether the access of an open request was withdrawn.
 //!
-//! It charges no limit, and logs no decision. Unlike an authorization it allows in doubt, because an
-//! outage must not end every stream.
+//! It charges no limit, and logs no decision. Unlike an authorization it allows in doubt, because a
+//! short outage must not end every request. Only streams end once the records are stale.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -11,15 +11,18 @@ use tokio::time::timeout;
 use tollgate_auth::jwt::JwtError;
 use tollgate_auth::{ApiKeyStore as _, Identity, Proof, reasons};
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::time::Wall;
+use tollgate_core::time::{Wall, saturating_nanos};
 use tollgate_edge::RECHECK_INTERVAL;
 use tollgate_proto::agent::RECORDS_MAX;
 use tollgate_registry::{RecordCache, Registry};
+use tollgate_runtime::boxed::out_of_line;
 
+use super::admitted::Admitted;
+use super::newest_rules::ask_nodes;
 use super::{Authorization, AuthzService};
 use crate::decide::Decider;
 
-/// The reasons for which an open request ends.
+/// The reasons for which a credential or an address loses its access, whatever the route.
 pub const WITHDRAWALS: [ErrorCode; 11] = [
     reasons::BLOCKED,
     reasons::CLIENT_SUSPENDED,
@@ -41,20 +44,18 @@ const RECORDS_AGE_MAX: Duration = RECHECK_INTERVAL.saturating_sub(Duration::from
 /// The longest wait for issuers, which delays the other withdrawals.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// A request that was allowed, and has not ended.
-#[derive(Clone, Copy, Debug)]
-pub struct Admitted<'a> {
-    /// The caller, unless it is anonymous.
-    pub identity: Option<&'a Identity>,
-    /// The client's address.
-    pub address: Option<IpAddr>,
-    /// Whether the request ends when its token expires.
-    pub closes_on_expiry: bool,
+/// The reason in a node's response to a recheck. A later version's reason ends the request too.
+pub fn parse_withdrawal(name: &str) -> Option<ErrorCode> {
+    if name.is_empty() {
+        return None;
+    }
+    let known = reasons::ALL.iter().chain(&WITHDRAWALS).find(|reason| reason.name() == name);
+    Some(known.copied().unwrap_or(reasons::BLOCKED))
 }
 
 impl AuthzService {
-    /// For each request in order, the reason to end it. Empty if the records are unavailable.
-    /// An issuer's response that takes longer than `wait` is left for the next recheck.
+    /// For each request in order, the reason to end it. An issuer's response that takes longer than
+    /// `wait` is left for the next recheck.
     pub async fn recheck(
         &self,
         requests: &[Admitted<'_>],
@@ -63,6 +64,19 @@ impl AuthzService {
         let authorization = &self.snapshot().authorization;
         let now = self.decider.ledger().time_range().latest;
         let mut found = check_records(&self.decider, authorization, requests).await;
+        if let Some(nodes) = self.decider.nodes()
+            && nodes.has_replaced(authorization.version.id)
+            && let Some(of_nodes) = ask_nodes(nodes, requests, nodes.timeout(None)).await
+        {
+            for (own, other) in found.iter_mut().zip(of_nodes) {
+                *own = own.or(other);
+            }
+        }
+        if authorization.is_stale() {
+            for (reason, request) in found.iter_mut().zip(requests) {
+                *reason = reason.or_else(|| request.end_in_outage(authorization));
+            }
+        }
         let mut calls = Vec::new();
         for (index, (request, reason)) in requests.iter().zip(&found).enumerate() {
             let Some(identity) = request.identity.filter(|_| reason.is_none()) else { continue };
@@ -80,19 +94,25 @@ impl AuthzService {
     }
 }
 
-/// The reasons that need no issuer. Empty if the records are unavailable.
+/// For each request in order, a reason to end it that needs no issuer.
 pub(super) async fn check_records(
     decider: &Decider,
     authorization: &Authorization,
     requests: &[Admitted<'_>],
 ) -> Vec<Option<ErrorCode>> {
     let Some(registry) = authorization.clients.as_deref().filter(|it| !it.is_fenced()) else {
-        return Vec::new();
+        return vec![None; requests.len()];
     };
     let now = decider.ledger().time_range().earliest;
     let check = async || {
-        let reasons = requests.iter().map(|it| it.withdrawal(authorization, registry, now));
-        reasons.collect::<Vec<_>>()
+        let mut reasons = Vec::with_capacity(requests.len());
+        for request in requests {
+            reasons.push(match request.withdrawal(authorization, registry, now) {
+                Some(reason) => Some(reason),
+                None => out_of_line(|| request.refusal(authorization, registry, now)).await,
+            });
+        }
+        reasons
     };
     let (reasons, mut missing) = RecordCache::track_misses(check()).await;
     if missing.records.is_empty() {
@@ -109,6 +129,41 @@ pub(super) async fn check_records(
 }
 
 impl Admitted<'_> {
+    /// The reason to end the request if nobody has been able to confirm it for too long.
+    pub fn end_in_outage(&self, authorization: &Authorization) -> Option<ErrorCode> {
+        let authorizer = &authorization.authorizer;
+        let is_exempt = self.identity.is_some_and(|it| authorizer.accepts_stale_revocations(it));
+        (self.closes_in_outage && !is_exempt).then_some(reasons::STALE_REVOCATIONS)
+    }
+
+    /// The reason to end the request that needs no record.
+    pub fn expiry(&self, now: Wall) -> Option<ErrorCode> {
+        let identity = self.identity.filter(|_| self.closes_on_expiry)?;
+        if identity.has_expired_token(now) {
+            Some(JwtError::Expired.error_code())
+        } else if identity.has_expired_certificate(self.certificate_expiry, now) {
+            Some(reasons::CERTIFICATE_EXPIRED)
+        } else {
+            None
+        }
+    }
+
+    /// Why the present routes and providers deny the request.
+    async fn refusal(
+        &self,
+        authorization: &Authorization,
+        registry: &Registry,
+        now: Wall,
+    ) -> Option<ErrorCode> {
+        // A request that may outlast its token may also outlast a policy on `request.time`.
+        let earlier = if self.closes_on_expiry { 0 } else { saturating_nanos(self.age) };
+        let judged_at = Wall::from_nanos(now.as_nanos().saturating_sub(earlier));
+        let authorizer = &authorization.authorizer;
+        let reason = authorizer.reconfirm(self.request?, self.identity, judged_at, now).await;
+        // An agent may lack the record that gives the caller its tier.
+        if registry.lacks_records() { None } else { reason }
+    }
+
     fn withdrawal(
         &self,
         authorization: &Authorization,
@@ -126,8 +181,8 @@ impl Admitted<'_> {
             Some(reasons::CLIENT_SUSPENDED)
         } else if revocations.as_deref().is_some_and(|all| identity.has_revoked_token(all)) {
             Some(JwtError::Revoked.error_code())
-        } else if self.closes_on_expiry && identity.has_expired_token(now) {
-            Some(JwtError::Expired.error_code())
+        } else if let Some(reason) = self.expiry(now) {
+            Some(reason)
         } else {
             identity.parts().find_map(|part| key_refusal(registry, part, self.address, now))
         }
@@ -152,3 +207,7 @@ fn key_refusal(
         && registry.age(registry.now()).is_some_and(|age| age <= RECORDS_AGE_MAX);
     (is_current || reason != reasons::UNKNOWN_KEY).then_some(reason)
 }
+
+#[cfg(test)]
+#[path = "recheck_tests.rs"]
+mod tests;

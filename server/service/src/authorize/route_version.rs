@@ -20,6 +20,8 @@ use crate::snapshot::{ActiveConfig, Authorization, Lag, PreviousConfig};
 pub(super) enum RouteVersion {
     /// The newest configuration's.
     Newest,
+    /// The newest configuration's, for an edge whose routes differ from it.
+    NewestForOther,
     /// A previous one that an edge still uses.
     Previous(Arc<PreviousConfig>),
     /// None: the edge's is not known here.
@@ -33,21 +35,26 @@ impl RouteVersion {
     pub(super) fn config<'a>(&'a self, newest: &'a ActiveConfig) -> &'a ActiveConfig {
         match self {
             Self::Previous(previous) => &previous.config,
-            Self::Newest | Self::Unknown | Self::EdgeTooOld => newest,
+            Self::Newest | Self::NewestForOther | Self::Unknown | Self::EdgeTooOld => newest,
         }
     }
 
     pub(super) fn previous(&self) -> Option<&Authorization> {
         match self {
             Self::Previous(previous) => Some(&previous.replaced.routes),
-            Self::Newest | Self::Unknown | Self::EdgeTooOld => None,
+            Self::Newest | Self::NewestForOther | Self::Unknown | Self::EdgeTooOld => None,
         }
+    }
+
+    /// Whether the edge's routes differ from the newest, so that it may have chosen another route.
+    pub(super) const fn is_other(&self) -> bool {
+        matches!(self, Self::NewestForOther | Self::Previous(_))
     }
 
     /// The denial if no version can evaluate the request.
     pub(super) fn denial(&self) -> Option<Denial> {
         match self {
-            Self::Newest | Self::Previous(_) => None,
+            Self::Newest | Self::NewestForOther | Self::Previous(_) => None,
             Self::Unknown => Some(Denial::new(reasons::ROUTE_MISMATCH)),
             Self::EdgeTooOld => Some(Denial::new(reasons::EDGE_TOO_OLD)),
         }
@@ -83,17 +90,17 @@ impl AuthzService {
                     || digest == routes.version.routes.get(route).map(|it| it.basic))
         };
         let is_current = is_in(newest);
-        let other_id = (is_refused && id != newest.version.id).then_some(id);
-        if is_current && other_id.is_none() {
+        if is_current && id == newest.version.id {
             return RouteVersion::Newest;
         }
+        let other_id = (is_refused && id != newest.version.id).then_some(id);
         let edge = value(EDGE_KEY).unwrap_or_default();
         let now = self.decider.clock().monotonic();
         let has_route = |it: &PreviousConfig| is_in(&it.replaced.routes);
         let whole =
             other_id.and_then(|id| store.history.claim(now, |it| it.id() == id && has_route(it)));
         if is_current && whole.is_none() {
-            return RouteVersion::Newest;
+            return RouteVersion::NewestForOther;
         }
         if let Some(previous) = whole.or_else(|| store.history.claim(now, has_route)) {
             return RouteVersion::Previous(previous);
@@ -114,7 +121,7 @@ impl AuthzService {
                 "a standalone edge and this node have different versions of a route; {action}"
             );
         }
-        if is_refused { RouteVersion::Unknown } else { RouteVersion::Newest }
+        if is_refused { RouteVersion::Unknown } else { RouteVersion::NewestForOther }
     }
 }
 

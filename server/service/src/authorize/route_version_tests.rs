@@ -100,12 +100,27 @@ fn edge_route_version_is_used() {
     node.load(OPEN);
     node.load(NEVER);
     assert_eq!(node.edge_check(DENY), (403, "route"));
-    assert_eq!(node.edge_check(OPEN), (200, ""));
+    assert_eq!(node.edge_check(OPEN), (403, "policy"), "the newest rules apply too");
     assert_eq!(node.edge_check(NEVER), (403, "policy"));
     assert_eq!(node.mismatches(), 0);
-    // Also on a route that is gone.
+    // Also on a route that is renamed.
     node.load("routes: [{id: other, auth: none}]");
     assert_eq!(node.edge_check(OPEN), (200, ""));
+}
+
+#[test]
+fn newest_access_rules_apply_too() {
+    for (routes, expected) in [
+        ("{id: r, auth: none, match: {path: /other}}", (404, "no_route")),
+        ("{id: r, auth: none, allow_from: [192.0.2.1]}", (403, "client_ip")),
+        ("{id: gone, auth: none, direct_response: {status: 410}}", (403, "route")),
+        ("{id: r, auth: none}, {id: root, match: {path: /}, auth: deny}", (403, "route")),
+        ("{id: r, auth: none}, {id: other, match: {path: /other}, auth: deny}", (200, "")),
+    ] {
+        let node = Node::new(OPEN);
+        node.load(&format!("routes: [{routes}]"));
+        assert_eq!(node.edge_check(OPEN), expected, "{routes}");
+    }
 }
 
 #[test]
@@ -302,11 +317,13 @@ fn revocation_applies_to_every_version() {
     assert_eq!(checked.now_or_never().unwrap(), Some("revoked"));
     // Also after the entry has left the file together with its provider.
     node.load(OPEN);
-    assert_eq!([check(&old), check(&new)], [(401, "revoked"); 2]);
+    assert_eq!([check(&old), check(&new)], [(401, "removed_provider"); 2]);
     // Also for an entry that is added when the provider has another name.
     node.load(&old);
     assert_eq!(check(&old), (200, ""));
     let renamed = old.replace(" p:", " q:").replace("auth: p", "auth: q");
+    node.load(&renamed);
+    assert_eq!(check(&old), (200, ""));
     node.load(&format!("{renamed}\nauthorization: {{revoked: [{{issuer: issuer, id: t}}]}}"));
     assert_eq!(check(&old), (401, "revoked"));
 }

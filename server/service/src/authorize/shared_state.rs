@@ -12,6 +12,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tollgate_auth::Unavailable;
 use tollgate_auth::introspection::Introspector;
 use tollgate_auth::jwks::{HttpFetcher, KeySet, KeyStore, Proxies, RemoteKeys};
+use tollgate_auth::jwt::RevocationList;
 use tollgate_auth::jwt::TokenCache;
 use tollgate_config::authorization::{Introspection, RemoteJwks};
 use tollgate_core::time::{Clock as _, Monotonic};
@@ -19,7 +20,6 @@ use tollgate_edge::RouteTable;
 use tollgate_registry::Registry;
 use tollgate_runtime::clock::SystemClock;
 
-use super::file_revocations::FileRevocations;
 use crate::events::{self, log};
 use crate::key_throttle::KeyThrottle;
 
@@ -35,7 +35,7 @@ pub struct SharedAuthState {
     /// Entries are valid only for the configuration that verified them; the capacity is shared.
     pub(super) tokens: Arc<TokenCache>,
     /// The newest configuration's JWT revocations.
-    pub(super) revoked: Mutex<FileRevocations>,
+    pub(super) revoked: Arc<RevocationList>,
     /// API keys and revocations, which no configuration has.
     pub(super) registry: Arc<Registry>,
     /// Recent invalid API keys.
@@ -111,7 +111,7 @@ impl SharedAuthState {
         let (clock, is_fetching) = (SystemClock::start(), true);
         Self {
             tokens,
-            revoked: Mutex::default(),
+            revoked: Arc::default(),
             registry,
             key_throttle: Arc::default(),
             key_sources,

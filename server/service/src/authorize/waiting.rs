@@ -8,12 +8,13 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_runtime::boxed::out_of_line;
 
+use super::admitted::Admitted;
 use super::context_keys::{SLOT_WAIT_KEY, TIMEOUT_KEY};
 use super::limit_result::{LimitDenial, LimitResult};
 use super::limits::RequestLimits;
 use super::matched_limits::MatchedLimits;
 use super::queue::{Place, time_to_wait};
-use super::recheck::{Admitted, check_records};
+use super::recheck::check_records;
 use crate::backlog::BillGuard;
 use crate::decide::{Admission, CallOptions, CheckResult, DecideError, HoldRequest};
 
@@ -61,7 +62,7 @@ impl<'a> RequestLimits<'a> {
         let left = self.deadline.map(|deadline| deadline.since(now)).or_else(|| time(TIMEOUT_KEY));
         let wait_max = offered.min(time_to_wait(left.unwrap_or(Duration::MAX)).unwrap_or_default());
         let (identity, address) = (Some(identity), self.request.source);
-        let caller = [Admitted { identity, address, closes_on_expiry: false }];
+        let caller = [Admitted { identity, address, ..Admitted::default() }];
         let recheck = || async {
             let newest = self.decider.snapshot();
             let found = check_records(self.decider, &newest.authorization, &caller).await;

@@ -6,19 +6,21 @@ use std::time::Duration;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::{HeaderMap, HeaderValue};
-use tollgate_auth::Identity;
+use tollgate_auth::{AuthRequest, Identity};
 use tollgate_core::error_code::ErrorCode;
+use tollgate_core::time::Wall;
 use tollgate_edge::RECHECKS_MAX;
 use tollgate_nodes::StreamCall;
+use tollgate_proto::authorization::CheckRequestView;
 use tollgate_proto::edge::checks_server::Checks;
 use tollgate_proto::edge::{
-    Check, RecheckRequest, RecheckResponse, SyncRoutesRequest, SyncRoutesResponse,
+    Check, OpenRequest, RecheckRequest, RecheckResponse, SyncRoutesRequest, SyncRoutesResponse,
 };
 use tonic::{Request, Response, Status, Streaming};
 
 use super::frame;
 use super::unary::UnaryServices;
-use crate::authorize::Admitted;
+use crate::authorize::{Admitted, parse_envoy_request};
 use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
 use crate::route_sync;
 
@@ -71,13 +73,20 @@ impl CheckExchange {
                 format!("expected at most {RECHECKS_MAX} requests, found {}", requests.len());
             return Err(Status::invalid_argument(message));
         }
-        let identities: Vec<_> =
-            requests.iter().map(|it| Identity::decode_proof(&it.proof)).collect();
-        let admitted: Vec<_> = std::iter::zip(requests, &identities)
-            .map(|(request, identity)| Admitted {
+        // The caller then asks another node, or ends its streams.
+        if self.services.authorization.0.snapshot().authorization.is_stale() {
+            return Err(Status::unavailable("the node has lost contact with its cluster"));
+        }
+        let decoded = Vec::from_iter(requests.iter().map(decode));
+        let admitted: Vec<_> = std::iter::zip(requests, &decoded)
+            .map(|(message, (identity, request))| Admitted {
                 identity: identity.as_ref(),
-                address: request.address.parse().ok(),
-                closes_on_expiry: request.closes_on_expiry,
+                address: message.address.parse().ok(),
+                request: request.as_ref(),
+                age: Duration::from_nanos(message.age),
+                certificate_expiry: message.certificate_expiry.map(Wall::from_nanos),
+                closes_on_expiry: message.closes_on_expiry,
+                closes_in_outage: false,
             })
             .collect();
         let wait = Duration::from_nanos(request.get_ref().max_wait);
@@ -85,6 +94,19 @@ impl CheckExchange {
         let reasons = reasons.into_iter().map(|it| it.map_or("", ErrorCode::name).to_owned());
         Ok(Response::new(RecheckResponse { reasons: reasons.collect() }))
     }
+}
+
+/// The caller, and the request if the proof has enough to apply a route's rules to it.
+fn decode(message: &OpenRequest) -> (Option<Identity>, Option<AuthRequest<'_>>) {
+    let proof = Identity::decode_proof(&message.proof);
+    let mut request = None;
+    if !message.request.is_empty()
+        && proof.as_ref().is_none_or(|proof| proof.is_complete)
+        && let Some(view) = CheckRequestView::decode(&message.request)
+    {
+        request = parse_envoy_request(view).ok();
+    }
+    (proof.map(|proof| proof.identity), request)
 }
 
 impl StreamCheck for EdgeCheck {

@@ -1,7 +1,7 @@
 //! An agent's calls to its nodes. It prefers the node that answers its polls, or a counter's leader.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -24,13 +24,14 @@ use tollgate_proto::agent::{
     ReadBlocksResponse, ReadRecordsRequest, ReadRecordsResponse, RenewRequest, RenewResponse,
     RenewResult, ReportKeyUsesRequest, ReportKeyUsesResponse,
 };
-use tollgate_proto::edge::{RedeemRequest, RedeemResponse};
+use tollgate_proto::edge::{RecheckRequest, RecheckResponse, RedeemRequest, RedeemResponse};
 use tonic::Status;
 
 use super::DecideError;
 use super::agent_decision::DecisionSender;
 use super::leader_hints::LeaderHints;
 
+const RECHECK: &str = "/tollgate.edge.v1.Checks/Recheck";
 const RENEW: &str = "/tollgate.agent.v1.Agents/Renew";
 const READ_RECORDS: &str = "/tollgate.agent.v1.Agents/ReadRecords";
 const READ_BLOCKS: &str = "/tollgate.agent.v1.Agents/ReadBlocks";
@@ -62,6 +63,8 @@ pub struct NodeClient {
     pub(crate) leaders: LeaderHints<Node>,
     /// The nodes' time, as of the last poll.
     pub(crate) time: SharedTime,
+    /// The ID of the agent's routes, once a node has said that it has replaced them.
+    replaced_routes: AtomicU64,
     problem: Mutex<Option<String>>,
     /// When a caller's deadline was last shorter than the round trip, and that deadline.
     short_deadline: Mutex<Option<(Monotonic, Duration)>>,
@@ -89,6 +92,7 @@ impl NodeClient {
             current: ArcSwapOption::empty(),
             leaders: LeaderHints::default(),
             time: SharedTime::default(),
+            replaced_routes: AtomicU64::new(0),
             problem: Mutex::default(),
             short_deadline: Mutex::default(),
         };
@@ -163,6 +167,31 @@ impl NodeClient {
 
     pub(crate) fn set_deciders(&self, count: u32) {
         self.deciders.store(count, Ordering::Relaxed);
+    }
+
+    /// Whether the nodes have had the routes with this ID, and now have others.
+    pub(crate) fn has_replaced(&self, routes: u64) -> bool {
+        routes != 0 && self.replaced_routes.load(Ordering::Relaxed) == routes
+    }
+
+    /// Compares the agent's routes with a node's versions, of which the first is its newest. Nodes
+    /// forget old versions, so one that is no longer listed stays replaced.
+    pub(crate) fn compare_routes(&self, own: u64, of_node: &[u64]) {
+        match of_node.iter().position(|id| *id == own) {
+            Some(0) => self.replaced_routes.store(0, Ordering::Relaxed),
+            Some(_) => self.replaced_routes.store(own, Ordering::Relaxed),
+            None => {}
+        }
+    }
+
+    /// Has a node judge allowed requests by its own routes.
+    pub(crate) async fn recheck(
+        &self,
+        message: &RecheckRequest,
+        timeout: Duration,
+    ) -> Result<RecheckResponse, NodeError> {
+        let rules = CallRules { repeat: Repeat::Always, ..self.rules(timeout) };
+        self.nodes().unary(rules, RECHECK, &self.sender.credentials, message).await
     }
 
     /// The best node, unless it gets the calls already.

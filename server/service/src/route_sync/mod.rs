@@ -10,4 +10,4 @@ mod server;
 
 pub use self::file::VersionFile;
 pub use self::gate::RouteGate;
-pub(crate) use self::server::{limits_for_agent, list_versions};
+pub(crate) use self::server::{limits_for_agent, list_versions, version_ids};

@@ -39,6 +39,16 @@ pub(crate) fn list_versions(decider: &Decider, request: &SyncRoutesRequest) -> S
     SyncRoutesResponse { versions, uses_latest: newest.uses_latest() }
 }
 
+/// The ID of the newest routes, and then those of the replaced ones.
+pub(crate) fn version_ids(decider: &Decider) -> Vec<u64> {
+    let store = decider.config();
+    let mut ids = vec![store.snapshot().authorization.version.id];
+    for (replaced, _) in store.history.list(decider.clock().monotonic()) {
+        ids.push(replaced.routes.version.id);
+    }
+    ids
+}
+
 /// The replaced configuration that has the limits of an agent's route, if `active` lacks one.
 ///
 /// # Errors

@@ -115,6 +115,12 @@ impl Authorization {
         self.hashes.len()
     }
 
+    /// Whether this process may have missed a revocation or block for too long.
+    #[inline]
+    pub fn is_stale(&self) -> bool {
+        self.clients.as_ref().is_some_and(|records| records.is_cut_off(self.staleness_max))
+    }
+
     /// Whether any client may have a record.
     #[inline]
     pub fn has_clients(&self) -> bool {

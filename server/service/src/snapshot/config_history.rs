@@ -2,6 +2,7 @@
 //!
 //! Such a route is judged as it was. The newest configuration supplies only the providers and the
 //! numbers of the limits that it still has, so that keys are current and versions share counters.
+//! A request must also pass the newest access rules, as `authorize/newest_rules.rs` describes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +15,7 @@ use tollgate_core::time::{Clock, Monotonic, Wall};
 
 use super::{ActiveConfig, Authorization};
 
-/// How long an edge can put off a change of policy.
+/// How long an edge can put off a change of actions and limits.
 const RETENTION_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// The same under `on_route_mismatch: use_latest`, where no request fails afterwards.

@@ -141,7 +141,7 @@ routes:
     let node = Tollgate::builder().sections(sections).start().await?;
     let envoy = Recipe::new(&[node.decide_addr()], model.address)?.start().await?;
     let sent = async || envoy.counter("http.api.ext_proc.stream_msgs_sent").await;
-    for (path, messages) in [("/open", 1), ("/rate", 2), ("/slot", 2), ("/login", 2)] {
+    for (path, messages) in [("/open", 2), ("/rate", 2), ("/slot", 2), ("/login", 2)] {
         let before = sent().await?;
         let (status, mut stream) = open(envoy.address(), path).await?;
         ensure!(status == 200);

@@ -35,7 +35,7 @@ use tollgate_auth::jwt::{REVOCATIONS_MAX, Revocation};
 use tollgate_core::limit::Rules;
 use tollgate_core::path::PathOptions;
 use tollgate_core::time::Wall;
-use tollgate_edge::RouteTable;
+use tollgate_edge::{KeptHeaders, RouteTable};
 
 use self::expressions::Expressions;
 pub(super) use self::jwt::check_claim_path;
@@ -103,12 +103,13 @@ pub(super) fn validate(
     let tolerated = path_forms(&raw.authorization.allow_path_forms);
     let protected_headers = protected_headers::collect(raw, &providers, &expressions);
     let rules = overlaps::rule_table(root, raw, &routes);
+    let kept_headers = KeptHeaders::new(rules.deciding_headers());
     let (table, rollouts) =
         route_table::validate(root, raw, &routes, published, &before, &rules, inputs);
     Authorization {
         version: Arc::new(super::route_digests::routes_version(root, raw, &table)),
         trusted_proxies: trusted_proxies(listeners, &table),
-        table: Arc::new(RouteTable { tolerated, protected_headers, ..table }),
+        table: Arc::new(RouteTable { tolerated, protected_headers, kept_headers, ..table }),
         rules: Arc::new(rules),
         rollouts,
         providers,

@@ -61,7 +61,7 @@ pub(super) fn edge_guards(route: &RawRoute) -> EdgeGuards {
         json!(["request_query", route.request_query]),
         json!(["response_body", route.response_body]),
         json!(["size", route.upstream.as_ref().and_then(RawForward::reduced_body_size)]),
-        json!(["expiry", route.close_on_token_expiry.then_some(true)]),
+        json!(["expiry", route.close_on_token_expiry.filter(|closes| *closes)]),
     ];
     let edits = sections.into_iter().filter(|section| section[1] != Value::Null);
     let edits = edits

@@ -20,7 +20,7 @@ use super::relay::Relay;
 use super::stop::{Stop, owned};
 use super::upload::Upload;
 use super::{DECIDED_TWICE, Processor};
-use crate::authorize::{AuthzResult, response};
+use crate::authorize::{AuthzResult, copy_request, response};
 use crate::holds::PENDING_KEY;
 use crate::snapshot::{ActiveConfig, RouteSettings};
 
@@ -139,7 +139,9 @@ impl Admission<'_> {
             response_edits,
             identity,
             address: request.source,
-            closes_on_expiry: settings.closes_on_expiry,
+            copy: Some(copy_request(&request, &self.active.authorization.table.kept_headers)),
+            settings,
+            response: None,
         };
         let has_estimates = self.charges.as_ref().is_some_and(|it| it.has_estimates());
         let response = relay.response_mode(has_estimates);
@@ -328,7 +330,7 @@ fn to_allowed(
     }
     let settings = result.verdict.route.and_then(|id| active.authorization.settings.get(id));
     Ok(Allowed {
-        identity: result.verdict.identity.clone().filter(|it| !it.is_anonymous),
+        identity: result.verdict.identity.clone().filter(|it| it.has_proof()),
         settings: settings.copied().unwrap_or_default(),
         delay: result.delay,
         ..allowed

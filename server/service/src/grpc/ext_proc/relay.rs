@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use tokio::time::sleep;
 use tollgate_auth::{Denial, Identity};
-use tollgate_edge::RECHECK_INTERVAL;
+use tollgate_edge::{RECHECK_INTERVAL, RequestCopy, ResponseKind};
 use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed};
 use tollgate_proto::ext_proc::Direction::{Request, Response};
 use tollgate_proto::ext_proc::{BodyEdit, Chunk, Head, HeaderEdits, Message, Modes, Reply};
@@ -19,7 +19,8 @@ use super::charges::Charges;
 use super::head::{add_difference, has_ext_authz_decision, to_header_map};
 use super::stop::Stop;
 use super::{DECIDED_TWICE, Processor};
-use crate::authorize::Admitted;
+use crate::authorize::{Admitted, copied_request};
+use crate::snapshot::RouteSettings;
 
 const NO_DETAILS: &str = "`response_attributes` of Envoy's ext_proc filter must list \
     response.code_details and upstream.local_address, or Envoy's own errors count as the upstream's";
@@ -34,7 +35,11 @@ pub(super) struct Relay {
     pub(super) response_edits: HeaderEdits,
     pub(super) identity: Option<Arc<Identity>>,
     pub(super) address: Option<IpAddr>,
-    pub(super) closes_on_expiry: bool,
+    /// What a recheck needs of the request; `None` if Envoy has answered it without a decision.
+    pub(super) copy: Option<RequestCopy>,
+    pub(super) settings: RouteSettings,
+    /// Present once the response has begun.
+    pub(super) response: Option<ResponseKind>,
 }
 
 /// The state that one message can change.
@@ -57,7 +62,9 @@ impl Relay {
             response_edits: HeaderEdits::default(),
             identity: None,
             address: None,
-            closes_on_expiry: false,
+            copy: None,
+            settings: RouteSettings::default(),
+            response: Some(ResponseKind::Finite),
         })
     }
 
@@ -75,11 +82,13 @@ impl Relay {
     ) -> Stop {
         let mut recheck = std::pin::pin!(sleep(RECHECK_INTERVAL));
         let mut has_head = false;
-        while charges.is_some() || !self.response_edits.is_empty() || !self.may_end() {
+        let mut age = Duration::ZERO;
+        while charges.is_some() || self.response != Some(ResponseKind::Finite) || !self.may_end() {
             let message = tokio::select! {
                 biased;
                 () = &mut recheck => {
-                    if let Some(stop) = out_of_line(|| self.recheck(processor)).await {
+                    age += RECHECK_INTERVAL;
+                    if let Some(stop) = out_of_line(|| self.recheck(processor, age)).await {
                         return stop;
                     }
                     recheck.set(sleep(RECHECK_INTERVAL));
@@ -112,12 +121,17 @@ impl Relay {
     }
 
     /// The response that ends a request whose access was withdrawn.
-    async fn recheck(&self, processor: &Processor) -> Option<Stop> {
-        let Self { identity, address, closes_on_expiry, .. } = self;
+    async fn recheck(&self, processor: &Processor, age: Duration) -> Option<Stop> {
+        let is_stream = self.response.is_some_and(|kind| kind.is_stream(age));
+        let copied = self.copy.as_ref().map(|copy| copied_request(copy, self.address));
         let request = Admitted {
-            identity: identity.as_deref(),
-            address: *address,
-            closes_on_expiry: *closes_on_expiry,
+            identity: self.identity.as_deref(),
+            address: self.address,
+            request: copied.as_ref(),
+            age,
+            certificate_expiry: None,
+            closes_on_expiry: self.settings.closes_on_expiry.unwrap_or(is_stream),
+            closes_in_outage: is_stream && !self.settings.fails_open,
         };
         let reasons = processor.service.authorize.recheck(&[request], Duration::ZERO).await;
         Some(Stop::deny(&Denial::new(reasons.into_iter().next()??)))
@@ -126,6 +140,7 @@ impl Relay {
 
 impl Exchange<'_> {
     async fn answer(mut self, message: Message) -> Result<(), Stop> {
+        let is_head = matches!(message, Message::Headers(..));
         let (reply, is_last) = match message {
             Message::Headers(Request, _) => return Err(unreadable()),
             Message::Body(Request, Chunk { data, is_end }) => {
@@ -147,6 +162,9 @@ impl Exchange<'_> {
                 (Reply::trailers(Response), true)
             }
         };
+        if is_last && !is_head {
+            self.relay.response = Some(ResponseKind::Finite);
+        }
         let metadata = match self.charges.take_if(|_| is_last) {
             Some(mut charges) => self.settle(&mut charges).await,
             None => self.charges.iter_mut().filter_map(|it| it.pending_entry()).collect(),
@@ -168,6 +186,8 @@ impl Exchange<'_> {
     /// Returns the reply, and whether the request can be settled.
     fn read_head(&mut self, head: &Head) -> (Reply, bool) {
         let mut edits = std::mem::take(&mut self.relay.response_edits);
+        let is_metered = self.charges.as_ref().is_some_and(|it| it.has_estimates());
+        self.relay.response = Some(response_kind(head, is_metered));
         let (mut needs_body, mut is_last) = (false, true);
         // That filter follows ext_proc. An error would only make the client repeat its request.
         let is_charged_twice = has_ext_authz_decision(head);
@@ -233,6 +253,16 @@ impl Exchange<'_> {
         }
         let body = BodyEdit::Stream(rest.into(), false);
         self.channel.send(&Reply::body(Response, HeaderEdits::default(), body)).await
+    }
+}
+
+fn response_kind(head: &Head, is_metered: bool) -> ResponseKind {
+    if head.text(":status") == Some("101") {
+        ResponseKind::Stream
+    } else if head.is_end || is_metered || head.text("content-length").is_some() {
+        ResponseKind::Finite
+    } else {
+        ResponseKind::of_unsized(head.text("content-type").unwrap_or_default().as_bytes())
     }
 }
 
