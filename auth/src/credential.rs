@@ -115,7 +115,7 @@ pub enum Carrier<'a> {
 }
 
 /// Non-empty parameters with this name in any percent-encoding, since upstreams decode names.
-fn parameters<'a, 'n>(
+pub(crate) fn parameters<'a, 'n>(
     request: &AuthRequest<'a>,
     name: &'n str,
 ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a, 'n> {

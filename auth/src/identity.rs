@@ -3,6 +3,7 @@
 mod certificate;
 mod client;
 mod merge;
+mod prefix;
 mod proof;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 pub use self::certificate::CertificateProof;
 pub use self::client::{Client, ClientStore};
+pub use self::prefix::NamePrefix;
 pub use self::proof::{DecodedProof, OpaqueToken, Proof, TokenProof};
 use crate::claim::{Claims, ValueError};
 

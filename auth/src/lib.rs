@@ -55,13 +55,13 @@ pub use self::credential::{Carrier, CredentialSource};
 pub use self::denial::{CustomResponse, Denial, DenialKind};
 pub use self::identity::{
     CertificateProof, ClaimedQuota, Client, ClientStore, DecodedProof, Identity, IdentityField,
-    KeyQuota, Labels, OpaqueToken, Proof, QuotaOverride, TokenProof, UnusableClaim,
+    KeyQuota, Labels, NamePrefix, OpaqueToken, Proof, QuotaOverride, TokenProof, UnusableClaim,
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{
     Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute, LimitInput,
-    Location, OnMissing, Price, REPORTS_END_KEY, ResponseCost, RouteLimit, Tier, Tiers, Uncounted,
-    UsageSource, ValueSource,
+    Location, OnMissing, Price, REPORTS_END_KEY, ResponseCost, RouteLimit, Tier, Tiers,
+    USER_FALLBACK_PREFIXES, Uncounted, UsageSource, ValueSource,
 };
 pub use self::policy::{
     Expression, Inputs, Policy, PolicyContext, PolicyError, PolicyResult, ResultType,

@@ -123,7 +123,8 @@ declare_errors! {
         /// and `tollgate blocks delete` ends it.
         BLOCKED = 403 "blocked",
         /// The client's record does not list the provider of this credential. Add it with
-        /// `tollgate clients set NAME --provider`.
+        /// `tollgate clients set NAME --provider`. A client without a record accepts only its API
+        /// keys, if it has any, unless the provider sets `client_prefix`.
         CLIENT_PROVIDER = 403 "client_provider",
         /// The client is suspended. `tollgate clients resume` ends that.
         CLIENT_SUSPENDED = 403 "client_suspended",

@@ -50,6 +50,7 @@ pub(crate) fn measure(count: u32, report: &mut Report) -> anyhow::Result<()> {
     let grown = usage::resident_bytes(std::process::id())?.saturating_sub(before);
     let settings = ApiKeySettings {
         provider: "keys".into(),
+        prefix: "tg".into(),
         peppers: Arc::clone(&issuing.peppers),
         staleness_max: None,
         is_revoked_unknown: false,

@@ -109,7 +109,7 @@ pub(crate) fn sections(issuer: &Issuer) -> anyhow::Result<String> {
     let keys = issuer.keys()?;
     Ok(format!(
         "providers:
-  corp: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{inline: '{keys}'}}}}}}
+  corp: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], claims: {{client_prefix: ''}}, keys: {{inline: '{keys}'}}}}}}
   keys: {{api_key: {{}}}}
 limits:
   plan: {{by: [client], rate: 1000000/s}}

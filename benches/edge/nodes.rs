@@ -89,7 +89,7 @@ fn node(issuer: &Issuer, listeners: &str, routes: &str) -> anyhow::Result<NodeSp
     let keys = issuer.keys()?;
     let sections = format!(
         "providers:
-  corp: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{inline: '{keys}'}}}}}}
+  corp: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], claims: {{client_prefix: ''}}, keys: {{inline: '{keys}'}}}}}}
   keys: {{api_key: {{}}}}
 limits:
   plan: {{by: [client], rate: 1000000/s}}

@@ -5,6 +5,7 @@ providers:
     jwt:
       issuer: https://idp.example
       audiences: [api]
+      claims: {user_prefix: ""}
       algorithms: [HS256]
       # "a secret that only tests may know"
       keys: {inline: '{"keys": [{"kty": "oct", "k": "YSBzZWNyZXQgdGhhdCBvbmx5IHRlc3RzIG1heSBrbm93"}]}'}

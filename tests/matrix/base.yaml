@@ -3,6 +3,6 @@
 # provider gets the URL of tests/suites/auth/session_service.rs.
 providers:
   keys: {api_key: {}}
-  users: {jwt: {}}
+  users: {jwt: {claims: {user_prefix: "", client_prefix: ""}}}
 routes:
   marker: {}    # shows the runner that a block has arrived

@@ -78,6 +78,8 @@ pub trait ApiKeyStore: Send + Sync {
 pub struct ApiKeySettings {
     /// The provider's name.
     pub provider: Arc<str>,
+    /// The prefix of the keys that are issued now.
+    pub prefix: Arc<str>,
     /// The peppers for hashing secrets.
     pub peppers: Arc<Peppers>,
     /// Maximum staleness of the store; `None` means unbounded.
@@ -157,6 +159,17 @@ impl ApiKeys {
         let entry = self.store.find(id).ok_or(Unavailable(reasons::STALE_KEYS))?;
         let secret = entry.key.secrets.iter().position(|it| it.hash.tag() == *tag);
         Ok(Some(entry.identity(&self.settings.provider, secret.unwrap_or_default())))
+    }
+
+    /// Whether a text is a key that was issued or imported here; true in doubt. The current prefix
+    /// needs no lookup, so that a process without records recognizes such keys too.
+    pub(crate) fn is_own(&self, text: &str) -> bool {
+        if let Some(minted) = MintedToken::parse(text)
+            && (*minted.prefix == *self.settings.prefix || self.store.find(minted.id).is_some())
+        {
+            return true;
+        }
+        self.is_imported(text).unwrap_or(true)
     }
 
     /// Whether a text is or was an imported key, which must not go to a token's issuer.

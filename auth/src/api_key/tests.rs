@@ -69,6 +69,7 @@ fn fixture() -> Fixture {
     let peppers = Arc::new(Peppers::new(&[vec![7; 32]]));
     let settings = ApiKeySettings {
         provider: "keys".into(),
+        prefix: "tg".into(),
         peppers: Arc::clone(&peppers),
         staleness_max: Some(Duration::from_secs(10)),
         is_revoked_unknown: false,

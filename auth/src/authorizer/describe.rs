@@ -1,7 +1,9 @@
 //! Describes the providers, and what routes require of a request.
 
+use tollgate_core::time::Wall;
+
 use super::{Authorizer, Provider, ROUTE_KEY, Route, RouteAccess, Rule};
-use crate::{AuthRequest, RequestPart, Requirement};
+use crate::{AuthRequest, AuthnResult, RequestPart, Requirement};
 
 impl Authorizer {
     /// All providers.
@@ -44,6 +46,25 @@ impl Authorizer {
         let Some(RouteAccess::Required { providers, .. }) = access else { return false };
         let index = self.providers.iter().position(|it| *it.name == *provider);
         index.is_some_and(|index| !providers.contains(&index))
+    }
+
+    /// The result of each of the route's providers, for diagnostics.
+    pub async fn explain<'a>(
+        &'a self,
+        route: &str,
+        request: &AuthRequest<'a>,
+        now: Wall,
+    ) -> Vec<(&'a str, AuthnResult)> {
+        let Some(rule) = self.table.by_id.get(route) else { return Vec::new() };
+        let RouteAccess::Required { requirement, providers, .. } = &rule.access else {
+            return Vec::new();
+        };
+        let results = self.run_providers(requirement, providers, self, request, now).await;
+        let named = providers.iter().filter_map(|index| self.providers.get(*index));
+        named
+            .map(|provider| &*provider.name)
+            .zip(results.into_iter().flatten().map(|one| one.outcome.result))
+            .collect()
     }
 
     fn describe(&self, requirement: &Requirement, is_nested: bool) -> String {

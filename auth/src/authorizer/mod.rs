@@ -21,6 +21,7 @@ mod http_provider;
 mod lookalikes;
 mod mounts;
 mod opaque_token;
+mod own_keys;
 mod provider;
 #[cfg(test)]
 mod provider_tests;
@@ -47,6 +48,7 @@ pub use self::authorized::Authorized;
 pub use self::guards::EdgeGuards;
 pub use self::http_provider::HttpProvider;
 pub use self::mounts::OTHER_PATH_KEY;
+use self::own_keys::KeyPlaces;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
 pub use self::reconfirm::KEPT_HEADERS_KEY;
@@ -78,6 +80,10 @@ pub struct Authorizer {
     renames: Arc<Renames>,
     /// Whether there is an `http` provider.
     has_services: bool,
+    /// Whether a credential can name a client of API keys by accident.
+    has_namesakes: bool,
+    /// Where API keys are removed on every route.
+    key_places: KeyPlaces,
     /// Whether an expression reads `identity.labels`.
     reads_labels: bool,
 }
@@ -124,6 +130,9 @@ impl Authorizer {
         Self {
             table,
             has_services: providers.iter().any(|it| matches!(it.kind, ProviderKind::Http(_))),
+            has_namesakes: providers.iter().any(|it| it.api_keys().is_some())
+                && providers.iter().any(Provider::has_bare_clients),
+            key_places: KeyPlaces::new(&providers),
             providers,
             carriers,
             tolerated,
@@ -184,7 +193,7 @@ impl Authorizer {
         if rule.edge_guards.responds && request.is_from_code() {
             return Err(Denial::new(reasons::EDGE_ROUTE));
         }
-        let (identity, stripped) = match assumed.and_then(|it| self.assume(rule, it)) {
+        let (identity, mut stripped) = match assumed.and_then(|it| self.assume(rule, it)) {
             Some(identity) => (identity?, Vec::new()),
             None => self.authenticate(rule, newer, request, assumed, now).await?,
         };
@@ -213,6 +222,7 @@ impl Authorizer {
         }
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
         verdict.limits = Cow::Borrowed(&rule.limits);
+        self.strip_own_keys(newer, rule, request, &mut stripped);
         Ok(Authorized {
             rule,
             route,
@@ -249,25 +259,6 @@ impl Authorizer {
             return Err(Denial::new(reasons::NOT_CANONICAL));
         }
         Ok((host, path))
-    }
-
-    /// The result of each of the route's providers, for diagnostics.
-    pub async fn explain<'a>(
-        &'a self,
-        route: &str,
-        request: &AuthRequest<'a>,
-        now: Wall,
-    ) -> Vec<(&'a str, AuthnResult)> {
-        let Some(rule) = self.table.by_id.get(route) else { return Vec::new() };
-        let RouteAccess::Required { requirement, providers, .. } = &rule.access else {
-            return Vec::new();
-        };
-        let results = self.run_providers(requirement, providers, self, request, now).await;
-        let named = providers.iter().filter_map(|index| self.providers.get(*index));
-        named
-            .map(|provider| &*provider.name)
-            .zip(results.into_iter().flatten().map(|one| one.outcome.result))
-            .collect()
     }
 
     /// Runs the providers at these indexes, which are those of the requirement.

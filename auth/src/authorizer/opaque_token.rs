@@ -66,10 +66,7 @@ pub(super) fn with_proof(
 }
 
 pub(super) fn is_imported_key(text: &str, providers: &[Provider]) -> Result<bool, Unavailable> {
-    let keys = providers.iter().find_map(|provider| match &provider.kind {
-        ProviderKind::ApiKey { keys, .. } => Some(keys),
-        _ => None,
-    });
+    let keys = providers.iter().find_map(Provider::api_keys);
     keys.map_or(Ok(false), |keys| keys.is_imported(text))
 }
 

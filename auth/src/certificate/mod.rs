@@ -27,7 +27,7 @@ pub use self::xfcc::{XfccElement, XfccKey};
 use crate::reasons;
 use crate::{
     AuthRequest, AuthnOutcome, AuthnResult, CertificateProof, CredentialError, Headers, Identity,
-    Proof,
+    NamePrefix, Proof,
 };
 
 /// Bytes of the name that a certificate is for: no SPIFFE ID is longer.
@@ -53,6 +53,10 @@ pub struct CertificateSettings {
     pub user: NamePart,
     /// The part of the name that becomes the client; by default none.
     pub client: NamePart,
+    /// Precedes the user, to tell it from another provider's.
+    pub user_prefix: NamePrefix,
+    /// The same for the client.
+    pub client_prefix: NamePrefix,
     /// The tier of all clients of this provider.
     pub tier: Option<Box<str>>,
     /// Whether the certificate header is forwarded upstream.
@@ -68,6 +72,8 @@ impl CertificateSettings {
             trusted,
             user: NamePart::Whole,
             client: NamePart::Nothing,
+            user_prefix: NamePrefix::default(),
+            client_prefix: NamePrefix::default(),
             tier: None,
             is_forwarded: false,
         }
@@ -125,6 +131,11 @@ impl Certificates {
             return Err(TrustedNameError::None);
         }
         Ok(Self { settings, trusted })
+    }
+
+    /// The provider's settings.
+    pub const fn settings(&self) -> &CertificateSettings {
+        &self.settings
     }
 
     /// Whether the certificate comes in a header, which clients could forge.
@@ -274,15 +285,15 @@ impl Certificates {
     }
 
     fn accept(&self, request: &AuthRequest<'_>, name: &str, rest: &str) -> AuthnOutcome {
-        let part = |part| match part {
+        let part = |part, prefix: &NamePrefix| match part {
             NamePart::Nothing => None,
-            NamePart::Whole => Some(name.into()),
-            NamePart::Rest => Some(rest.into()),
+            NamePart::Whole => prefix.apply(name, None).ok(),
+            NamePart::Rest => prefix.apply(rest, None).ok(),
         };
         let identity = Identity {
             provider: Arc::clone(&self.settings.provider),
-            user: part(self.settings.user),
-            client: part(self.settings.client),
+            user: part(self.settings.user, &self.settings.user_prefix),
+            client: part(self.settings.client, &self.settings.client_prefix),
             tier: self.settings.tier.clone(),
             proof: Proof::Certificate(self.proof(request, name)),
             ..Identity::default()

@@ -26,6 +26,8 @@ pub enum ValueError {
     Unverified,
     #[error("the claim is not a whole number from 0 to 2^53")]
     NotHits,
+    #[error("the name starts with another provider's `user_prefix` or `client_prefix`")]
+    ForeignPrefix,
 }
 
 /// Issuers write an unset attribute as `null` or `""` (OpenID Connect Core §5.3.2).

@@ -157,6 +157,14 @@ impl Identity {
         proved.map(Box::as_ref).chain(claims.and_then(|it| it.get("iss")?.as_str()))
     }
 
+    /// The first name that a credential itself has: a token's `sub`, or a certificate's.
+    pub(crate) fn subject(&self) -> Option<&str> {
+        self.parts().find_map(|part| match &part.proof {
+            Proof::Certificate(certificate) => Some(certificate.name_and_report().0),
+            _ => part.token()?.subject.as_deref(),
+        })
+    }
+
     /// Whether an `http` provider alone has proved it.
     pub(crate) fn is_from_service(&self) -> bool {
         self.token().is_some_and(|token| token.issuers.is_empty())

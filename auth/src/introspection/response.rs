@@ -48,13 +48,13 @@ impl ActiveToken {
         claims.retain(|_, value| !value.is_null());
         check_type(&claims, settings)?;
         claims.entry("iss").or_insert_with(|| settings.issuer.as_str().into());
-        let is_typed = TYPE_MEMBERS.iter().any(|name| claims.contains_key(*name));
         let registered =
-            RegisteredClaims::parse(&claims, settings, is_typed).map_err(|error| match error {
+            RegisteredClaims::parse(&claims, settings).map_err(|error| match error {
                 JwtError::Issuer => CredentialError::Refused(reasons::OTHER_ISSUER),
                 error => error.into(),
             })?;
-        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        let tenant = registered.tenant.as_deref();
+        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims), tenant);
         identity.set_token_proof(&registered, settings.leeway);
         let registered = Some(registered);
         Ok(Self { identity: Arc::new(identity), registered, bytes: bytes + ENTRY_BYTES })
@@ -67,7 +67,7 @@ impl ActiveToken {
         has_credential: bool,
         settings: &Settings,
     ) -> Self {
-        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims), None);
         if !has_credential && identity.user.is_none() && identity.client.is_none() {
             identity.provider = Identity::anonymous(None).provider;
             identity.is_anonymous = true;

@@ -148,13 +148,15 @@ fn only_our_access_tokens_are_accepted() {
 }
 
 #[test]
-fn own_audience_alone_marks_id_tokens() {
+fn clients_alone_accept_no_audience() {
     let (audiences, clients) = (Default::default(), ["app".into()].into());
     let required = Default::default();
     let settings =
         jwt::Settings { audiences, clients, required, is_type_required: false, ..claims() };
     for (kind, audience, is_accepted) in [
-        (json!("Bearer"), json!(["app", "api"]), true),
+        (json!("Bearer"), json!(null), true),
+        (json!("Bearer"), json!("api"), false),
+        (json!("Bearer"), json!(["app", "api"]), false),
         (json!("Bearer"), json!(["app"]), false),
         (json!("Bearer"), json!("app"), false),
         (json!(null), json!(["app", "api"]), false),

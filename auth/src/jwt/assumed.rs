@@ -22,9 +22,10 @@ pub(crate) fn assume(
 ) -> Result<Identity, JwtError> {
     let mut claims = settings.mapping.claims(described);
     add_registered(&mut claims, settings, described, now);
-    let registered = RegisteredClaims::parse(&claims, settings, true)?;
+    let registered = RegisteredClaims::parse(&claims, settings)?;
     registered.validity.validate(now, settings)?;
-    let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+    let tenant = registered.tenant.as_deref();
+    let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims), tenant);
     identity.set_token_proof(&registered, settings.leeway);
     if identity.has_revoked_token(revocations) {
         Err(JwtError::Revoked)
@@ -55,7 +56,9 @@ fn add_registered(claims: &mut Claims, settings: &Settings, described: &Identity
     let lifetime = settings.max_lifetime.map_or(LIFETIME, |max| max.min(LIFETIME));
     let subject = described.user.as_deref().or(described.client.as_deref());
     add("iss", settings.issuer.for_tenant(&tenant).into());
-    add("aud", first(&settings.audiences, "api").into());
+    if let Some(audience) = settings.audiences.first() {
+        add("aud", (**audience).into());
+    }
     add("sub", subject.unwrap_or("user").into());
     add("iat", issued.into());
     add("exp", (issued + lifetime.as_secs()).into());

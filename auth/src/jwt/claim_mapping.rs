@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::claim::{self, ValueError};
-use crate::{ClaimedQuota, Claims, Identity, IdentityField, UnusableClaim};
+use crate::{ClaimedQuota, Claims, Identity, IdentityField, NamePrefix, UnusableClaim};
 
 /// The source of each [`Identity`] field, as paths of claims. The first claim that is present
 /// counts.
@@ -30,9 +30,9 @@ pub struct ClaimMapping {
     /// The claims with the numbers of named limits, by the limit's name.
     pub limits: BTreeMap<Box<str>, Vec<Box<str>>>,
     /// Precedes the user, to tell it from another issuer's.
-    pub user_prefix: Box<str>,
+    pub user_prefix: NamePrefix,
     /// The same for the client.
-    pub client_prefix: Box<str>,
+    pub client_prefix: NamePrefix,
 }
 
 impl Default for ClaimMapping {
@@ -46,15 +46,22 @@ impl Default for ClaimMapping {
             roles: paths(&["roles"]),
             scopes: paths(&["scope", "scp"]),
             limits: BTreeMap::new(),
-            user_prefix: Box::default(),
-            client_prefix: Box::default(),
+            user_prefix: NamePrefix::default(),
+            client_prefix: NamePrefix::default(),
         }
     }
 }
 
 impl ClaimMapping {
-    /// Builds the identity from `claims`.
-    pub(crate) fn identity(&self, provider: &Arc<str>, claims: Arc<Claims>) -> Identity {
+    /// Builds the identity from `claims`. `tenant` is the one in the token's `iss`.
+    pub(crate) fn identity(
+        &self,
+        provider: &Arc<str>,
+        claims: Arc<Claims>,
+        tenant: Option<&str>,
+    ) -> Identity {
+        let user = |value: &Value| name(value, &self.user_prefix, tenant);
+        let client = |value: &Value| name(value, &self.client_prefix, tenant);
         let mut reader = Reader { claims: &claims, unusable: Vec::new() };
         let email = |value: &Value| match key(value)? {
             Some(_) if !is_email_trusted(&claims) => Err(ValueError::Unverified),
@@ -66,13 +73,9 @@ impl ClaimMapping {
             record: None,
             key: None,
             provider: Arc::clone(provider),
-            user: reader
-                .read(IdentityField::User, &self.user, key)
-                .map(|it| prefixed(&self.user_prefix, it)),
+            user: reader.read(IdentityField::User, &self.user, user),
             email: reader.read(IdentityField::Email, &self.email, email),
-            client: reader
-                .read(IdentityField::Client, &self.client, key)
-                .map(|it| prefixed(&self.client_prefix, it)),
+            client: reader.read(IdentityField::Client, &self.client, client),
             tier: reader.read(IdentityField::Tier, &self.tier, tier),
             roles: reader.read(IdentityField::Roles, &self.roles, roles).unwrap_or_default(),
             scopes: reader.read(IdentityField::Scopes, &self.scopes, scopes).unwrap_or_default(),
@@ -134,8 +137,12 @@ fn is_email_trusted(claims: &Claims) -> bool {
     })
 }
 
-fn prefixed(prefix: &str, name: Box<str>) -> Box<str> {
-    if prefix.is_empty() { name } else { [prefix, &name].concat().into() }
+fn name(
+    value: &Value,
+    prefix: &NamePrefix,
+    tenant: Option<&str>,
+) -> Result<Option<Box<str>>, ValueError> {
+    claim::key_text(value)?.map(|text| prefix.apply(&text, tenant)).transpose()
 }
 
 fn key(value: &Value) -> Result<Option<Box<str>>, ValueError> {

@@ -6,7 +6,7 @@ use super::*;
 
 fn identity(mapping: &ClaimMapping, claims: Value) -> Identity {
     let Value::Object(claims) = claims else { panic!("an object") };
-    mapping.identity(&"idp".into(), Arc::new(claims))
+    mapping.identity(&"idp".into(), Arc::new(claims), None)
 }
 
 fn list(texts: &[&str]) -> Vec<Box<str>> {

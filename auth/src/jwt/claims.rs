@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
-use super::{JwtError, RevocationKey, Settings, binding};
+use super::{JwtError, RevocationKey, Settings, binding, kind};
 use crate::{Claims, claim};
 
 /// Seconds since the epoch that [`Wall`] can represent: until the year 2554.
@@ -44,13 +44,8 @@ pub(crate) struct Validity {
 }
 
 impl RegisteredClaims {
-    /// Parses the claims and checks that the token is for this provider. `is_typed` means that its
-    /// issuer marks it as an access token.
-    pub(crate) fn parse(
-        claims: &Claims,
-        settings: &Settings,
-        is_typed: bool,
-    ) -> Result<Self, JwtError> {
+    /// Parses the claims and checks that the token is for this provider.
+    pub(crate) fn parse(claims: &Claims, settings: &Settings) -> Result<Self, JwtError> {
         let is_present =
             |path: &str| claim::find(claims, path).is_some_and(|value| !claim::is_absent(value));
         if let Some(name) = settings.required.iter().find(|name| !is_present(name)) {
@@ -65,7 +60,8 @@ impl RegisteredClaims {
         let tenant = settings.issuer.tenant_of(issuer);
         validate_tenant(claims, tenant, settings)?;
         validate_client(claims, settings)?;
-        validate_audience(claims, settings, is_typed)?;
+        validate_audience(claims, settings)?;
+        kind::validate(claims, settings)?;
         Ok(Self {
             issuer: issuer.into(),
             tenant: tenant.map(Into::into),
@@ -165,20 +161,17 @@ fn validate_client(claims: &Claims, settings: &Settings) -> Result<(), JwtError>
     if is_named { Ok(()) } else { Err(JwtError::NoClient) }
 }
 
-/// Checks the audience. If only clients are listed, any audience passes except the client itself:
-/// that marks an ID token (OpenID Connect Core §2), which grants no API access.
-fn validate_audience(claims: &Claims, settings: &Settings, is_typed: bool) -> Result<(), JwtError> {
+/// A token that names audiences must name one of ours (RFC 7519 §4.1.3). Otherwise every other API
+/// of the issuer could replay its callers' tokens here.
+fn validate_audience(claims: &Claims, settings: &Settings) -> Result<(), JwtError> {
     let Some(audience) = member(claims, "aud") else { return Ok(()) };
-    let is_by_client = settings.audiences.is_empty() && !settings.clients.is_empty();
-    let names = if is_by_client { &settings.clients } else { &settings.audiences };
-    // An ID token has only clients as its audiences, and some issuers call it `Bearer` too.
-    let is_api = |one: &Value| has_audience(one, names) == Ok(false);
-    let has_api = || audience.as_array().is_some_and(|all| all.iter().any(is_api));
-    match (has_audience(audience, names)?, is_by_client) {
-        (true, true) if is_typed && has_api() => Ok(()),
-        (true, true) => Err(JwtError::IdToken),
-        (false, false) => Err(JwtError::Audience),
-        _ => Ok(()),
+    if has_audience(audience, &settings.audiences)? {
+        Ok(())
+    } else if has_audience(audience, &settings.clients)? {
+        // That is the audience of an ID token (OpenID Connect Core §2).
+        Err(JwtError::IdToken)
+    } else {
+        Err(JwtError::Audience)
     }
 }
 

@@ -184,7 +184,7 @@ fn provider_accepts_only_listed_clients() {
 
         let named = with(&claims(), name, json!("app"));
         assert_eq!(verify(both(), &named), Ok(()));
-        assert_eq!(verify(clients_only(), &named), Ok(()), "whatever service it is for");
+        assert_eq!(verify(clients_only(), &named), Err(JwtError::Audience), "for another API");
         assert_eq!(verify(both(), &with(&named, "aud", json!("b"))), Err(JwtError::Audience));
         for audience in [json!("app"), json!(["app"]), json!(["api", "shop"])] {
             let id_token = with(&named, "aud", audience);
@@ -276,8 +276,9 @@ fn guids_match_case_insensitively() {
     let (upper, mixed) = (guid.to_ascii_uppercase(), guid.replace('f', "F"));
     for (ours, theirs) in [(guid, &*upper), (&*upper, guid), (&*mixed, &*upper)] {
         let listed = || vec![ours.into()];
-        let by_client = Settings { audiences: vec![], clients: listed(), ..test_settings() };
-        let token = with(&claims(), "azp", json!(theirs));
+        let by_client =
+            Settings { audiences: vec![], clients: listed(), required: vec![], ..test_settings() };
+        let token = with(&without(&claims(), "aud"), "azp", json!(theirs));
         assert_eq!(verify(by_client.clone(), &token), Ok(()));
         let id_token = with(&token, "aud", json!(theirs));
         assert_eq!(verify(by_client, &id_token), Err(JwtError::IdToken));

@@ -37,6 +37,9 @@ tollgate_core::declare_errors! {
         Type = 401 "type",
         /// The JWT has no `typ`, and `require_type` is true.
         Untyped = 401 "type",
+        /// A claim marks the JWT as an ID token, a refresh token, a logout token or a security event,
+        /// and `types` does not list that kind.
+        Kind(&'static str) = 401 "type",
         /// A claim that the provider requires is missing or empty. See `required_claims`.
         Missing(Arc<str>) = 401 "missing_claim",
         /// The JWT's `iss` is missing or not a string.
@@ -105,14 +108,15 @@ impl JwtError {
             Self::Client(name) => {
                 return format!("the token's `{name}` is not in the provider's `clients`").into();
             }
+            Self::Kind(kind) => {
+                return format!("a claim marks the JWT as `{kind}`, which `types` lacks").into();
+            }
             Self::NoClient => {
                 "the provider sets `clients`, but the token has no `client_id`, `azp`, `cid` or \
                  `appid`"
             }
             Self::TooLong => "the JWT is larger than 16 KiB",
-            Self::Malformed => {
-                "the credential is not a JWT: expected three segments separated by dots"
-            }
+            Self::Malformed => "the credential is not a JWT of three segments separated by dots",
             Self::Encrypted => "the JWT is encrypted; only signed JWTs are supported",
             Self::Encoding => "a segment of the JWT is not valid base64url",
             Self::Json => "the JWT's header or payload is not a JSON object",
@@ -124,9 +128,7 @@ impl JwtError {
             Self::Type => "the JWT's `typ` is not in the provider's `types`",
             Self::Untyped => "the JWT has no `typ`, but the provider sets `require_type`",
             Self::Issuer => "the JWT's `iss` is missing or not a string",
-            Self::UnknownIssuer => {
-                "the JWT's `iss` is not the `issuer` of any provider that the route accepts"
-            }
+            Self::UnknownIssuer => "the JWT's `iss` is not the `issuer` of a provider of the route",
             Self::Audience => "the token's `aud` does not match the provider's `audiences`",
             Self::IdToken => {
                 "the token's `aud` is its own client ID, as in an ID token; send an access token, or \

@@ -23,8 +23,6 @@ pub(super) struct Header {
     pub(super) algorithm: Algorithm,
     /// The key ID: only compared, never used as a path or URL.
     pub(super) kid: Option<Box<str>>,
-    /// Whether `typ` rules out an ID token (RFC 9068 §2.1).
-    pub(super) is_access_token: bool,
 }
 
 impl Header {
@@ -54,10 +52,9 @@ impl Header {
             None if settings.is_type_required => return Err(JwtError::Untyped),
             _ => {}
         }
-        let is_access_token = text("typ")?.is_some_and(|found| is_type(found, "at+jwt"));
         match text("kid")? {
             Some(kid) if kid.len() > KID_BYTES_MAX => Err(JwtError::UnknownKey),
-            kid => Ok(Self { algorithm, kid: kid.map(Into::into), is_access_token }),
+            kid => Ok(Self { algorithm, kid: kid.map(Into::into) }),
         }
     }
 }

@@ -88,10 +88,6 @@ impl<'a> Jws<'a> {
         self.header.kid.as_deref()
     }
 
-    pub(super) const fn is_access_token(&self) -> bool {
-        self.header.is_access_token
-    }
-
     /// The key among `keys` that has signed it, for a tenant if there are any.
     /// [`JwtError::Signature`] is final; with [`JwtError::UnknownKey`], other keys may still verify
     /// it.

@@ -19,6 +19,7 @@ mod claims;
 mod error;
 mod header;
 mod jws;
+mod kind;
 mod number_literals;
 mod proof;
 mod revocations;

@@ -55,7 +55,7 @@ impl Settings {
     /// Whether the claims of an identity are meant for this provider, whenever they expire.
     pub(crate) fn accepts_claims_of(&self, identity: &Identity) -> bool {
         let claims = identity.claims.as_deref();
-        claims.is_some_and(|claims| RegisteredClaims::parse(claims, self, true).is_ok())
+        claims.is_some_and(|claims| RegisteredClaims::parse(claims, self).is_ok())
     }
 }
 

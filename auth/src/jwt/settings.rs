@@ -24,7 +24,8 @@ pub struct Settings {
     pub clients: Vec<Box<str>>,
     /// How its tokens may be signed.
     pub algorithms: Vec<Algorithm>,
-    /// Accepted `typ` values, ignoring case and an `application/` prefix.
+    /// Accepted `typ` values, ignoring case and an `application/` prefix. Also the accepted kinds
+    /// of tokens beside access tokens, such as `id_token`.
     pub types: Vec<Box<str>>,
     /// Whether a token must have a `typ`.
     pub is_type_required: bool,

@@ -31,7 +31,8 @@ impl VerifiedToken {
         registered: RegisteredClaims,
         signer: Signer,
     ) -> Self {
-        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims));
+        let tenant = registered.tenant.as_deref();
+        let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims), tenant);
         identity.set_token_proof(&registered, settings.leeway);
         identity.set_signer(&signer.key);
         let lists = identity.roles.iter().chain(&identity.scopes);

@@ -103,7 +103,9 @@ impl Verifier {
         {
             return None;
         }
-        let identity = self.settings.mapping.identity(&self.settings.name, part.claims.clone()?);
+        let tenant = part.issuers().find_map(|issuer| self.settings.issuer.tenant_of(issuer));
+        let identity =
+            self.settings.mapping.identity(&self.settings.name, part.claims.clone()?, tenant);
         Some(Identity { proof: part.proof.clone(), ..identity })
     }
 
@@ -142,8 +144,7 @@ impl Verifier {
         }
         let signed = Jws::parse(token, &self.settings)?;
         let (claims, bytes) = strict_json::parse_object(&signed.payload)?;
-        let registered =
-            RegisteredClaims::parse(&claims, &self.settings, signed.is_access_token())?;
+        let registered = RegisteredClaims::parse(&claims, &self.settings)?;
         registered.validity.validate(now, &self.settings)?;
         if self.revocations.is_revoked(registered.revocation_key()) {
             return Err(JwtError::Revoked.into());

@@ -19,16 +19,19 @@ const IPV6_PREFIX: u32 = 64;
 const UNUSABLE: &str = "unusable:";
 
 /// The prefixes of the values under which limits count callers without a client.
-pub const FALLBACK_PREFIXES: [&str; 4] = ["ip:", "user:", "jwt:", UNUSABLE];
+pub const FALLBACK_PREFIXES: [&str; 5] = ["ip:", "user:", "provider:", "jwt:", UNUSABLE];
+
+/// The prefixes of the values under which limits count authenticated callers without a user.
+pub const USER_FALLBACK_PREFIXES: [&str; 2] = ["client:", "provider:"];
 
 /// A request attribute that keys a limit.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LimitAttribute {
     /// The client's address; of IPv6 the first 64 bits.
     Ip,
-    /// The user, or else the address.
+    /// The user, or else the client. Only an anonymous caller counts by its address.
     User,
-    /// The application or customer, or else the user, or else the address.
+    /// The application or customer, or else the user. Only an anonymous caller counts by its address.
     Client,
     /// The tier.
     Tier,
@@ -96,6 +99,9 @@ impl LimitAttribute {
             Self::Client if let Some(user) = value.strip_prefix("user:") => {
                 Some((IdentityField::User, user))
             }
+            Self::User if let Some(client) = value.strip_prefix("client:") => {
+                Some((IdentityField::Client, client))
+            }
             Self::Client => Some((IdentityField::Client, value)),
             Self::User => Some((IdentityField::User, value)),
             Self::Tier => (!value.is_empty()).then_some((IdentityField::Tier, value)),
@@ -143,6 +149,7 @@ impl LimitAttribute {
             | (Self::Client, IdentityField::Client)
             | (Self::Tier, IdentityField::Tier) => true,
             (Self::Client, IdentityField::User) => identity.client.is_none(),
+            (Self::User, IdentityField::Client) => identity.user.is_none(),
             _ => false,
         })
     }
@@ -151,20 +158,20 @@ impl LimitAttribute {
     pub(super) fn value<'a>(&'a self, input: &LimitInput<'a>) -> Result<Cow<'a, str>, ValueFault> {
         let LimitInput { request, identity, route, .. } = *input;
         let text = |text: &'a Option<Box<str>>| text.as_deref().map(Cow::Borrowed);
-        let ip = || ip(request.source);
-        // Fallback values get a prefix to distinguish them.
-        let user = || text(&identity.user);
         Ok(match self {
             _ if self.unusable(identity).is_some() => Cow::Borrowed(UNUSABLE),
-            Self::Ip => ip(),
-            Self::User => match user() {
-                Some(user) => apart_from(&["ip:"], user, identity),
-                None => format!("ip:{}", ip()).into(),
+            Self::Ip => ip(request.source),
+            // Fallback values get a prefix to distinguish them.
+            Self::User => match (&identity.user, &identity.client) {
+                (Some(user), _) => apart_from(&["ip:", "client:", "provider:"], user, identity),
+                (None, Some(client)) => ["client:", client].concat().into(),
+                (None, None) => nameless(identity, request.source).into(),
             },
-            Self::Client => text(&identity.client)
-                .map(|client| apart_from(&["ip:", "user:"], client, identity))
-                .or_else(|| user().map(|user| format!("user:{user}").into()))
-                .unwrap_or_else(|| format!("ip:{}", ip()).into()),
+            Self::Client => match (&identity.client, &identity.user) {
+                (Some(client), _) => apart_from(&["ip:", "user:", "provider:"], client, identity),
+                (None, Some(user)) => ["user:", user].concat().into(),
+                (None, None) => nameless(identity, request.source).into(),
+            },
             Self::Tier => text(&identity.tier).unwrap_or_default(),
             Self::Provider => Cow::Borrowed(&identity.provider),
             Self::Route => Cow::Borrowed(route),
@@ -180,13 +187,31 @@ impl LimitAttribute {
     }
 }
 
-/// Keeps a token's value from naming the counter of a fallback with one of these prefixes. An API
-/// key's value stays, because an operator chose it and may use it in the decision API too.
+/// Keeps a third party's value from naming the counter of a fallback with one of these prefixes. An
+/// API key's value stays, because an operator chose it and may use it in the decision API too.
 #[inline]
-fn apart_from<'a>(fallbacks: &[&str], value: Cow<'a, str>, identity: &Identity) -> Cow<'a, str> {
+fn apart_from<'a>(fallbacks: &[&str], value: &'a str, identity: &Identity) -> Cow<'a, str> {
     const PREFIX: &str = "jwt:";
     let is_taken = value.starts_with(PREFIX) || fallbacks.iter().any(|it| value.starts_with(it));
-    if is_taken && identity.claims.is_some() { format!("{PREFIX}{value}").into() } else { value }
+    if is_taken
+        && (identity.claims.is_some() || identity.key.is_none() && identity.subject().is_some())
+    {
+        return [PREFIX, value].concat().into();
+    }
+    value.into()
+}
+
+/// The value of a caller with neither a user nor a client. By its address, an authenticated caller
+/// would spend its neighbours' quota, and get a fresh one from each further address.
+fn nameless(identity: &Identity, source: Option<IpAddr>) -> String {
+    let provider = &*identity.provider;
+    if identity.is_anonymous || provider.is_empty() {
+        return ["ip:", &ip(source)].concat();
+    }
+    match identity.subject() {
+        Some(subject) => ["provider:", provider, ":", subject].concat(),
+        None => ["provider:", provider].concat(),
+    }
 }
 
 fn ip(source: Option<IpAddr>) -> Cow<'static, str> {
@@ -238,6 +263,22 @@ mod tests {
         assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &user), "user:ann");
         assert_eq!(value(&LimitAttribute::Client, "10.0.0.1", &anonymous), "ip:10.0.0.1");
         assert_eq!(value(&LimitAttribute::User, "10.0.0.1", &user), "ann");
+    }
+
+    #[test]
+    fn authenticated_caller_never_counts_by_address() {
+        let nameless = Identity { provider: "corp".into(), ..Identity::default() };
+        let client = Identity { client: Some("shop".into()), ..nameless.clone() };
+        let proof = crate::Proof::Certificate(crate::CertificateProof::new("web", "", false));
+        let certified = Identity { proof, ..nameless.clone() };
+        let namesake = Identity { user: Some("client:shop".into()), ..certified.clone() };
+        assert_eq!(value(&LimitAttribute::User, "10.0.0.1", &client), "client:shop");
+        assert_eq!(value(&LimitAttribute::User, "10.0.0.1", &namesake), "jwt:client:shop");
+        for attribute in [LimitAttribute::User, LimitAttribute::Client] {
+            assert_eq!(value(&attribute, "10.0.0.1", &nameless), "provider:corp");
+            assert_eq!(value(&attribute, "10.0.0.1", &certified), "provider:corp:web");
+            assert_eq!(value(&attribute, "10.0.0.1", &Identity::anonymous(None)), "ip:10.0.0.1");
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::{NAMED_KEY, Overflow, Quota};
 use tollgate_core::request_body::BodyFault;
 
-pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute};
+pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute, USER_FALLBACK_PREFIXES};
 pub use self::hold::{HoldSettings, REPORTS_END_KEY};
 pub use self::input::LimitInput;
 pub(crate) use self::merge::{Surcharge, merge_limits};

@@ -17,7 +17,7 @@ pub const ROTATION_OVERLAP_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 6
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 8..=tollgate_auth::TEXT_BYTES_MAX;
 
 /// Bytes of a name, a client, a tier, a role or a scope: they stand in headers and labels.
-const FIELD_BYTES_MAX: usize = 256;
+pub const FIELD_BYTES_MAX: usize = 256;
 
 /// Roles, scopes and numbers of one key.
 const LIST_LEN_MAX: usize = 32;

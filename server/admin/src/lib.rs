@@ -8,6 +8,7 @@ mod acme;
 mod activity;
 mod api;
 mod backup;
+mod billing_guard;
 mod blocks;
 mod caller;
 mod clients;

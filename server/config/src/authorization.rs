@@ -51,6 +51,8 @@ pub struct Authorization {
     pub tiers: Arc<[Box<str>]>,
     /// How API keys are issued.
     pub issuing: IssueSettings,
+    /// What the role `billing` may put into them.
+    pub billing_grants: Arc<crate::BillingGrants>,
     /// The invalid keys allowed per address before throttling; `None` for unlimited.
     pub wrong_keys_max: Option<InvalidKeyLimit>,
     /// The staleness bound for API keys and revocations; `None` for unbounded.

@@ -39,7 +39,12 @@ tiers:
   pro: {plan: 50/60s, monthly: 100000}
 providers:
   keys: {api_key: {}}
-  users: {jwt: {issuer: "https://demo.invalid", audiences: [demo], keys: {inline: '$(KEYS)'}}}
+  users:
+    jwt:
+      issuer: https://demo.invalid
+      audiences: [demo]
+      keys: {inline: '$(KEYS)'}
+      claims: {client_prefix: "app:"}
 requirements:
   key-or-jwt: {any: [keys, users]}
 upstreams:

@@ -91,6 +91,7 @@ pub(crate) fn read_all(
         scheme.suggestion.take_if(|_| chosen.is_some());
         schemes.insert((*text).to_owned(), scheme);
     }
+    separate_names(&mut schemes);
     separate_keys(&mut schemes, operations, record, notes);
     Ok(schemes)
 }
@@ -186,16 +187,8 @@ fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
         let entries = [("header", "authorization"), ("scheme", name)];
         key(Node::map(entries.map(|(key, value)| (key, Some(Node::text(value))))))
     };
-    let variable = |suffix: &str| {
-        let name = provider.to_ascii_uppercase().replace(['-', '.'], "_");
-        let start = if name.starts_with(|it: char| it.is_ascii_digit()) { "_" } else { "" };
-        format!("${{env:{start}{name}_{suffix}}}")
-    };
-    let jwt = Node::map([
-        ("issuer", Some(Node::text(&variable("ISSUER")))),
-        ("audiences", Some(Node::texts(&[variable("AUDIENCE")]))),
-    ]);
-    let jwt = (one("jwt", jwt), "set both variables, or write the values of your tokens");
+    let jwt =
+        (jwt_provider(provider, None), "set both variables, or write the values of your tokens");
     let (settings, comment) = match field("type")? {
         "oauth2" | "openIdConnect" => jwt,
         "http" => match &*field("scheme")?.to_ascii_lowercase() {
@@ -223,6 +216,39 @@ fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
         _ => return invalid("type", "`apiKey`, `http`, `mutualTLS`, `oauth2` or `openIdConnect`"),
     };
     Ok(Some(Suggestion { settings, comment }))
+}
+
+fn jwt_provider(name: &str, claims: Option<Node>) -> Node {
+    let variable = |suffix: &str| {
+        let name = name.to_ascii_uppercase().replace(['-', '.'], "_");
+        let start = if name.starts_with(|it: char| it.is_ascii_digit()) { "_" } else { "" };
+        format!("${{env:{start}{name}_{suffix}}}")
+    };
+    let jwt = Node::map([
+        ("issuer", Some(Node::text(&variable("ISSUER")))),
+        ("audiences", Some(Node::texts(&[variable("AUDIENCE")]))),
+        ("claims", claims),
+    ]);
+    Node::map([("jwt", Some(jwt))])
+}
+
+/// Gives the users and clients of JWTs a prefix, if another scheme names users too.
+fn separate_names(schemes: &mut Schemes) {
+    if schemes.values().filter(|scheme| !scheme.is_key).count() < 2 {
+        return;
+    }
+    for Scheme { provider, suggestion, .. } in schemes.values_mut() {
+        if let Some(suggestion) = suggestion
+            && suggestion.settings.get("jwt").is_some()
+        {
+            // Names have at most as many bytes as prefixes.
+            let prefix = Node::text(&format!("{provider:.63}:"));
+            let claims = ["user_prefix", "client_prefix"].map(|key| (key, Some(prefix.clone())));
+            suggestion.settings = jwt_provider(provider, Some(Node::map(claims)));
+            suggestion.comment =
+                "set both variables; providers of one issuer need the same prefixes";
+        }
+    }
 }
 
 /// Every `api_key` provider accepts every key, so only a scope can keep other keys out.

@@ -15,6 +15,7 @@ use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{Record, RecordWrite, Records};
 
 use crate::blocks::{Block, BlockId, BlockTable};
+use crate::key_owners::KeyOwners;
 use crate::revocations::is_scoped;
 use crate::tables::{BLOCKS, CLIENTS, is_of_key_uses};
 
@@ -39,6 +40,7 @@ pub(super) struct Index {
 struct Table {
     records: DashMap<ByKey, ()>,
     counts: [AtomicUsize; 256],
+    key_owners: KeyOwners,
 }
 
 /// A record that hashes and compares as its key, so the map holds no second copy of the key.
@@ -70,6 +72,11 @@ impl Index {
         self.table.load().find(key)
     }
 
+    /// Whether the client of this name has an API key.
+    pub(super) fn has_keys(&self, client: &[u8]) -> bool {
+        self.table.load().key_owners.contains(client)
+    }
+
     /// How many records have this prefix.
     pub(super) fn count(&self, prefix: u8) -> usize {
         self.table.load().counts[usize::from(prefix)].load(Ordering::Relaxed)
@@ -77,7 +84,7 @@ impl Index {
 
     /// The earliest known revision at which `records` differed only in the uses of API keys.
     pub(super) fn revision_of(&self, records: &Records) -> u64 {
-        self.revision.load(Ordering::Relaxed).min(records.revision())
+        self.revision.load(Ordering::Acquire).min(records.revision())
     }
 
     /// Forgets everything: another group begins.
@@ -112,7 +119,11 @@ impl Table {
         // Shards fill unevenly.
         let records =
             DashMap::with_capacity_and_shard_amount(records.saturating_mul(21) / 20, SHARDS);
-        Self { records, counts: [const { AtomicUsize::new(0) }; _] }
+        Self {
+            records,
+            counts: [const { AtomicUsize::new(0) }; _],
+            key_owners: KeyOwners::default(),
+        }
     }
 
     fn find(&self, key: &[u8]) -> Option<Record> {
@@ -126,9 +137,13 @@ impl Table {
     /// Replaces in place, so readers never find the record missing.
     fn put(&self, record: Record) {
         let count = self.count_of(record.key());
+        self.key_owners.add(&record);
         match self.records.entry(ByKey(record)) {
             // Replaces the stored key, which is the record, under the shard's lock.
-            Entry::Occupied(entry) => drop(entry.replace_entry(())),
+            Entry::Occupied(entry) => {
+                let (ByKey(replaced), ()) = entry.replace_entry(());
+                self.key_owners.remove(&replaced);
+            }
             Entry::Vacant(entry) => {
                 entry.insert(());
                 count.fetch_add(1, Ordering::Relaxed);
@@ -137,7 +152,8 @@ impl Table {
     }
 
     fn remove(&self, key: &[u8]) {
-        if self.records.remove(key).is_some() {
+        if let Some((ByKey(removed), ())) = self.records.remove(key) {
+            self.key_owners.remove(&removed);
             self.count_of(key).fetch_sub(1, Ordering::Relaxed);
         }
     }
@@ -151,7 +167,6 @@ impl ApplyWatcher for Index {
     fn on_records_written(&self, _index: u64, records: &Records, writes: &[RecordWrite]) {
         let table = self.table.load();
         for RecordWrite { key, .. } in writes.iter().filter(|write| !is_of_key_uses(&write.key)) {
-            self.revision.store(records.revision(), Ordering::Relaxed);
             match records.get(key) {
                 record if let Some(id) = block_id(key) => self.blocks.update(|blocks| match record
                     .and_then(|record| Block::decode(record.value()))
@@ -163,6 +178,10 @@ impl ApplyWatcher for Index {
                 None => table.remove(key),
             }
         }
+        // Last, because an agent keeps what the index has told it until the revision changes.
+        if !writes.iter().all(|write| is_of_key_uses(&write.key)) {
+            self.revision.store(records.revision(), Ordering::Release);
+        }
         self.note_clients();
     }
 
@@ -172,8 +191,8 @@ impl ApplyWatcher for Index {
         for record in records.iter().filter(|record| is_indexed(record.key())) {
             self.put(&table, record);
         }
-        self.revision.store(records.revision(), Ordering::Relaxed);
         self.table.store(Arc::new(table));
+        self.revision.store(records.revision(), Ordering::Release);
         self.note_clients();
         self.blocks.replace(BLOCKS.rows(records, None).map(|row| row.value));
     }

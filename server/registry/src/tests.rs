@@ -39,6 +39,7 @@ fn registry() -> Arc<Registry> {
 pub(super) fn verify(registry: &Arc<Registry>, text: &str, now: Wall) -> AuthnResult {
     let settings = ApiKeySettings {
         provider: "keys".into(),
+        prefix: "tg".into(),
         peppers: issuing().peppers,
         staleness_max: Some(Duration::from_secs(10)),
         is_revoked_unknown: false,
@@ -292,6 +293,7 @@ fn removed_node_accepts_no_keys() {
         registry.create_key(&issuing(), key_spec("acme"), NOW).block_on().unwrap();
     let settings = ApiKeySettings {
         provider: "keys".into(),
+        prefix: "tg".into(),
         peppers: issuing().peppers,
         staleness_max: None,
         is_revoked_unknown: false,

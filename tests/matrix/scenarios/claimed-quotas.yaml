@@ -2,7 +2,7 @@
 needs: key_quotas
 config:
   providers:
-    sellers: {jwt: {claims: {limits: {granted: [plan.calls], granted-rate: [rate]}}}}
+    sellers: {jwt: {claims: {client_prefix: "", limits: {granted: [plan.calls], granted-rate: [rate]}}}}
   limits:
     granted: {by: [client], limit: 10, window: 365d}
     granted-rate: {by: [user], rate: 5/d}

@@ -2,7 +2,7 @@
 needs: spellings
 config:
   providers:
-    partner: {jwt: {issuer: "https://partner.example", claims: {user_prefix: "partner:"}}}
+    partner: {jwt: {issuer: "https://partner.example", claims: {user_prefix: "partner:", client_prefix: "partner:"}}}
   limits:
     host: {by: [host], limit: 10, window: 365d}
     page: {by: [path], limit: 10, window: 365d}

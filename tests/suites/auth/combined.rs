@@ -30,7 +30,7 @@ impl Fixture {
   basic: {{api_key: {{from: [{{header: authorization, scheme: Basic}}]}}}}
   keys: {{api_key: {{}}}}
   users: {{jwt: {{issuer: '{ISSUER}', {jwt}}}}}
-  partner: {{jwt: {{issuer: '{PARTNER}', {jwt}, claims: {{user_prefix: 'partner:'}}}}}}
+  partner: {{jwt: {{issuer: '{PARTNER}', {jwt}, claims: {{user_prefix: 'partner:', client_prefix: 'partner:'}}}}}}
 requirements:
   both: {{all: [keys, users], identity_from: {{user: users, scopes: users}}}}
   people: {{any: [users, partner]}}
@@ -132,5 +132,43 @@ async fn each_credential_can_be_withdrawn() -> anyhow::Result<()> {
         it.node.run_json(&restore.split(' ').collect::<Vec<_>>())?;
     }
     assert_eq!(it.status("/both", &headers).await?, 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn own_keys_leave_every_place() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    let sections = format!(
+        "providers:
+  keys: {{api_key: {{from: [{{header: authorization, scheme: Basic}}, {{query: k}}, {{cookie: k}}, {{header: x-k}}]}}}}
+  kept: {{api_key: {{from: [{{header: x-k}}, {{header: x-kept}}], forward: true}}}}
+upstreams: {{api: {{endpoints: ['{}']}}}}
+routes:
+  - {{id: open, auth: none, upstream: api}}
+  - {{id: kept, match: {{path: /kept}}, auth: kept, upstream: api}}
+  - {{id: legs, match: {{path: /legs}}, auth: none, compose: {{requests: [{{name: a, service: api, path: /}}]}}}}",
+        upstream.address()
+    );
+    let node = Tollgate::builder().edge("").sections(&sections).start().await?;
+    let created = node.run_json(&["keys", "create", "--client", "acme"])?;
+    let key = created["key"].as_str().context("no key")?;
+    let basic = STANDARD.encode(format!("{key}:"));
+    for (target, name, value, text, arrives) in [
+        ("/", "authorization", format!("Basic {basic}"), &*basic, false),
+        ("/", "authorization", format!("Bearer {key}"), key, false),
+        ("/", "authorization", "Basic YTpi".to_owned(), "YTpi", true),
+        ("/", "cookie", format!("a=1; k={key}"), key, false),
+        ("/", "cookie", format!("a=1; k={key}"), "a=1", true),
+        (&format!("/?k=other&%6B={key}"), "accept", "*/*".to_owned(), key, false),
+        ("/?k=other", "accept", "*/*".to_owned(), "k=other", true),
+        ("/", "x-k", format!("other, {key}"), key, false),
+        ("/legs", "x-k", key.to_owned(), key, false),
+        ("/kept", "x-k", key.to_owned(), key, true),
+        ("/", "x-kept", key.to_owned(), key, true),
+    ] {
+        http::get(node.edge_addr()?, target, &[(name, &value)]).await?;
+        let head = upstream.take_last()?;
+        ensure!(format!("{head:?}").contains(text) == arrives, "{target} {name}: {head:?}");
+    }
     Ok(())
 }

@@ -237,7 +237,7 @@ routes:
         for (target, client, is_forwarded) in [
             ("/tokens/1", Some("acme"), false),
             ("/kept_tokens/1", Some("acme"), true),
-            ("/open/x", None, true),
+            ("/open/x", None, false),
         ] {
             let head = self.expect_forwarded(front, target, &key).await?;
             let header = |name| {

@@ -48,7 +48,7 @@ routes:
   - {{id: api, auth: either, upstream: api}}
 upstreams:
   api: {{endpoints: ['{}']}}\n",
-            issuer.introspection(keys),
+            issuer.introspection(&keys.replace("API", &format!("'{API}'"))),
             upstream.address()
         );
         let node = Tollgate::builder().file("idp.secret", SECRET).edge("").open_files(8192);
@@ -70,7 +70,7 @@ async fn get(edge: SocketAddr, path: &str, token: &str) -> anyhow::Result<HttpRe
 #[ignore = "`cargo xtask interop` runs it"]
 async fn only_access_tokens_pass() -> anyhow::Result<()> {
     // The audience of an ID token is `app`.
-    for keys in [&format!("audiences: ['{API}', app]"), "clients: [app]"] {
+    for keys in ["audiences: [API, app]", "audiences: [API], clients: [app]"] {
         let Some(it) = Fixture::or_skip("only_access_tokens_pass", keys).await? else { break };
         let [access, refresh, id] = it.issuer.user_tokens(API).await?;
         assert_eq!(it.get("/", &access).await?.status, 200, "{keys}");
@@ -91,7 +91,7 @@ async fn only_access_tokens_pass() -> anyhow::Result<()> {
             ensure!(response.status == 401 && challenge.contains("invalid_token"), "{response:?}");
         }
         let other = it.issuer.client_token("https://other.example").await?;
-        assert_eq!(it.get("/", &other).await?.status == 401, keys.contains("audiences"));
+        assert_eq!(it.get("/", &other).await?.status, 401);
     }
     Ok(())
 }
@@ -100,7 +100,7 @@ async fn only_access_tokens_pass() -> anyhow::Result<()> {
 #[ignore = "`cargo xtask interop` runs it"]
 async fn revoked_token_fails_after_the_cache_time() -> anyhow::Result<()> {
     let test = "revoked_token_fails_after_the_cache_time";
-    let Some(it) = Fixture::or_skip(test, "clients: [app], cache: 1h").await? else {
+    let Some(it) = Fixture::or_skip(test, "audiences: [API], cache: 1h").await? else {
         return Ok(());
     };
     let token = it.issuer.client_token(API).await?;
@@ -127,7 +127,7 @@ async fn revoked_token_fails_after_the_cache_time() -> anyhow::Result<()> {
 #[ignore = "`cargo xtask interop` runs it"]
 async fn concurrent_requests_make_one_call() -> anyhow::Result<()> {
     let (test, keys) =
-        ("concurrent_requests_make_one_call", "clients: [app], timeout: 30s, cache: 1h");
+        ("concurrent_requests_make_one_call", "audiences: [API], timeout: 30s, cache: 1h");
     let Some(mut it) = Fixture::or_skip(test, keys).await? else { return Ok(()) };
     let (token, edge) = (it.issuer.client_token(API).await?, it.node.edge_addr()?);
     // No request finds a result in the cache.
@@ -153,7 +153,7 @@ async fn concurrent_requests_make_one_call() -> anyhow::Result<()> {
 #[tokio::test]
 #[ignore = "`cargo xtask interop` runs it"]
 async fn failing_issuer_gives_503() -> anyhow::Result<()> {
-    let keys = "clients: [app], timeout: 2s, cache: 1h";
+    let keys = "audiences: [API], timeout: 2s, cache: 1h";
     let Some(mut it) = Fixture::or_skip("failing_issuer_gives_503", keys).await? else {
         return Ok(());
     };
@@ -176,7 +176,7 @@ async fn failing_issuer_gives_503() -> anyhow::Result<()> {
 async fn issuer_gets_no_flood_or_foreign_token() -> anyhow::Result<()> {
     let (test, keys) = (
         "issuer_gets_no_flood_or_foreign_token",
-        "clients: [app], cache: 1h, invalid_token_rate: 1/m",
+        "audiences: [API], cache: 1h, invalid_token_rate: 1/m",
     );
     let Some(it) = Fixture::or_skip(test, keys).await? else { return Ok(()) };
     let key = it.node.run_json(&["keys", "create", "--client", "acme"])?;
@@ -199,7 +199,7 @@ async fn issuer_gets_no_flood_or_foreign_token() -> anyhow::Result<()> {
 #[ignore = "`cargo xtask interop` runs it"]
 async fn standalone_edge_needs_no_secret() -> anyhow::Result<()> {
     let test = "standalone_edge_needs_no_secret";
-    let Some(it) = Fixture::or_skip(test, "clients: [app]").await? else { return Ok(()) };
+    let Some(it) = Fixture::or_skip(test, "audiences: [API]").await? else { return Ok(()) };
     let dir = config_dir_with(it.node.decide_addr(), &it.sections)?;
     let edge = StandaloneEdge::start(&dir, &[]).await?;
     let [token, ..] = it.issuer.user_tokens(API).await?;

@@ -275,7 +275,7 @@ routes: [{{id: api, auth: first, upstream: {{service: api, timeout: off}}}}]
 upstreams:
   api: {{endpoints: ['{}']}}
 ",
-        issuer.introspection("clients: [app], cache: 0s"),
+        issuer.introspection("audiences: ['https://api.example'], cache: 0s"),
         upstream.address
     );
     let node = Tollgate::builder().file("idp.secret", SECRET).edge("");

@@ -154,6 +154,45 @@ async fn upsert_keeps_absent_fields() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn billing_role_hands_out_only_grants() -> anyhow::Result<()> {
+    let sections = "providers:
+  keys: {api_key: {}}
+  corp: {certificate: {trust: [a.example], client: full, client_prefix: 'corp:'}}
+authorization: {api_keys: {billing_grants: {scopes: [read], users: ['shop:*']}}}
+";
+    let node = Tollgate::builder().sections(sections).start().await?;
+    let backend = Backend::of(&node)?;
+    let create = |line| anyhow::Ok(text(&node.run_json(&words(line))?["issued"]["id"])?.to_owned());
+    let staff = format!("/v1/keys/{}", create("keys create --client staff --role admin")?);
+    let plain = format!("/v1/keys/{}", create("keys create --client acme")?);
+    node.run_json(&words("clients create office --provider corp"))?;
+    let to_keys = json!({"providers": ["keys"]});
+    for (method, path, body, is_allowed) in [
+        ("POST", "/v1/keys", json!({"client": "a", "scopes": ["read"], "user": "shop:1"}), true),
+        ("POST", "/v1/keys", json!({"client": "a", "roles": ["admin"]}), false),
+        ("POST", "/v1/keys", json!({"client": "a", "scopes": ["read", "write"]}), false),
+        ("POST", "/v1/keys", json!({"client": "a", "user": "root"}), false),
+        ("POST", "/v1/keys", json!({"client": "corp:a.example"}), false),
+        ("POST", "/v1/keys", json!({"client": "user:root"}), false),
+        ("PATCH", &plain, json!({"roles": ["admin"]}), false),
+        ("POST", &format!("{plain}/rotate"), json!({}), true),
+        ("POST", &format!("{staff}/rotate"), json!({}), false),
+        ("PATCH", &staff, json!({"roles": []}), false),
+        ("PATCH", &staff, json!({"status": "suspended"}), true),
+        ("PATCH", &staff, json!({"status": "active"}), false),
+        ("PUT", "/v1/clients/corp:a.example", to_keys.clone(), false),
+        ("PATCH", "/v1/clients/office", to_keys, false),
+        ("PATCH", "/v1/clients/office", json!({"billing_day": 2}), true),
+        ("DELETE", "/v1/clients/office", json!({}), false),
+    ] {
+        let response = backend.call(method, path, &body).await?;
+        let expected = if is_allowed { Value::Null } else { json!("permission_denied") };
+        ensure!(response["error"] == expected, "{method} {path} {body}: {response}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn billing_role_reaches_only_customers() -> anyhow::Result<()> {
     let allowed = words(
         "/v1/clients /v1/clients/{name} /v1/credits /v1/keys /v1/keys/{id} /v1/keys/{id}/rotate \

@@ -29,7 +29,7 @@ async fn only_listed_providers_claim_a_client() -> anyhow::Result<()> {
     let providers = format!(
         "providers:
   keys: {{api_key: {{}}}}
-  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{inline: '{}'}}}}}}
+  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], claims: {{client_prefix: ''}}, keys: {{inline: '{}'}}}}}}
 requirements: {{any: {{any: [keys, corp]}}}}",
         issuer.keys()?
     );

@@ -37,7 +37,7 @@ fn sections(issuer: &Issuer, upstream: SocketAddr) -> anyhow::Result<String> {
     let keys = issuer.keys()?;
     Ok(format!(
         "providers:
-  corp: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{inline: '{keys}'}}}}}}
+  corp: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], claims: {{client_prefix: ''}}, keys: {{inline: '{keys}'}}}}}}
   keys: {{api_key: {{}}}}
 requirements:
   either: {{any: [corp, keys]}}

@@ -23,9 +23,10 @@ use tollgate_service::snapshot::Authorization;
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::{apply, client_name, split};
+use crate::billing_guard::BillingGuard;
 use crate::error::{ApiError, ApiResult};
 use crate::keys::quote;
-use crate::request::{Call, Handle, Write};
+use crate::request::{Call, Handle};
 use crate::{caller, codes, warnings};
 
 /// Attempts for a change that conflicts with another.
@@ -90,7 +91,7 @@ impl Handle<op::CreateClient> for ClientHandler<'_> {
                 excerpt(&name)
             ))),
         };
-        self.edit(call.write(op.dry_run), &name, create).await
+        self.edit(call, op.dry_run, &name, create).await
     }
 }
 
@@ -102,7 +103,7 @@ impl Handle<op::UpsertClient> for ClientHandler<'_> {
             None => self.new_client(&name, change.clone(), notes).map(Some),
             Some(client) => apply(&change, client.clone(), &self.decider.active()).map(Some),
         };
-        self.edit(call.write(op.dry_run), &name, upsert).await
+        self.edit(call, op.dry_run, &name, upsert).await
     }
 }
 
@@ -113,7 +114,7 @@ impl Handle<op::ChangeClient> for ClientHandler<'_> {
         let update = |before: Option<&Client>, _: &mut Vec<String>| {
             apply(&op.body, before.ok_or_else(|| unknown(name))?.clone(), &active).map(Some)
         };
-        self.edit(call.write(op.dry_run), name, update).await
+        self.edit(call, op.dry_run, name, update).await
     }
 }
 
@@ -123,7 +124,7 @@ impl Handle<op::DeleteClient> for ClientHandler<'_> {
         let delete = |before: Option<&Client>, _: &mut Vec<String>| {
             before.map(|_| None).ok_or_else(|| unknown(name))
         };
-        self.edit(call.write(op.dry_run), name, delete).await
+        self.edit(call, op.dry_run, name, delete).await
     }
 }
 
@@ -150,16 +151,20 @@ impl ClientHandler<'_> {
     /// Replaces a record by compare-and-swap. `None` stands for no record, and `edit` may add warnings.
     async fn edit(
         &self,
-        Write { actor, dry_run }: Write<'_>,
+        call: &Call,
+        dry_run: bool,
         name: &str,
         edit: impl Fn(Option<&Client>, &mut Vec<String>) -> ApiResult<Option<Client>>,
     ) -> ApiResult<ClientChanged> {
+        let actor = &call.caller.actor;
         for _ in 0..ATTEMPTS {
             let (before, revision) = self.registry.get_client(name).unzip();
             let (revision, now) = (revision.unwrap_or(0), self.decider.ledger().wall());
             let mut notes = Vec::new();
             let after =
                 edit(before.as_ref(), &mut notes)?.map(|client| Client { changed: now, ..client });
+            BillingGuard::new(call.caller.role, &self.decider.active().authorization)
+                .check_client(name, before.as_ref(), after.as_ref())?;
             let action = match (&before, &after) {
                 (None, _) => Action::ClientCreated,
                 (_, None) => Action::ClientDeleted,

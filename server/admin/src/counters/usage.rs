@@ -55,8 +55,7 @@ pub(crate) async fn page(
     let active = counters.decider.active();
     let identity =
         quotas::identity(tier, keys.first(), owner.record(&active, keys.first()).as_ref());
-    // A limit by client counts a user under the clients of its keys, or else under this name.
-    let fallback = user.map(|user| format!("user:{user}"));
+    let fallback = fallback_name(client, user);
     let mut clients: Vec<_> = keys.iter().map(|key| &*key.client).collect();
     clients.sort_unstable();
     clients.dedup();
@@ -73,7 +72,10 @@ pub(crate) async fn page(
                 if_live.extend(of_keys.map(|one| Selection { shows_entry: true, ..one }));
                 continue;
             }
-            (Some(_), _) => continue,
+            (Some(_), _) => {
+                if_live.extend(fallback.as_deref().and_then(|it| by(&LimitAttribute::User, it)));
+                continue;
+            }
             (_, Some(user)) if let Some(own) = by(&LimitAttribute::User, user) => vec![own],
             (_, Some(_)) => {
                 let own = fallback.as_deref().and_then(|name| by(&LimitAttribute::Client, name));
@@ -108,6 +110,14 @@ pub(crate) async fn page(
     let (client, user) = (client.map(str::to_owned), user.map(str::to_owned));
     let tier = identity.tier.map(|it| active.authorization.renames.tiers.current(&it).to_owned());
     Ok(Usage { client, user, tier, ..usage })
+}
+
+/// The name under which a limit by user counts a client without one, and the other way round.
+fn fallback_name(client: Option<&str>, user: Option<&str>) -> Option<String> {
+    match client {
+        Some(client) => Some(format!("client:{client}")),
+        None => Some(format!("user:{}", user?)),
+    }
 }
 
 /// The limit, key and value under which routes count a name that they read from the request.

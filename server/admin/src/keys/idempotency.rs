@@ -49,7 +49,8 @@ impl Handle<op::CreateKey> for KeyHandler<'_> {
             parameters = json!([parameters, labels, allow_from]);
         }
         let issue = self.idempotent_call(&field, &call.headers, &parameters)?;
-        self.once(write, issue.as_ref(), self.add(write, issue.as_ref(), request)).await
+        self.once(write, issue.as_ref(), self.add(write, call.caller.role, issue.as_ref(), request))
+            .await
     }
 }
 
@@ -60,8 +61,12 @@ impl Handle<op::RotateKey> for KeyHandler<'_> {
         let overlap = request.overlap_seconds.map_or(OVERLAP_DEFAULT, Duration::from_secs);
         let parameters = json!(["rotate", id, overlap.as_secs()]);
         let issue = self.idempotent_call(&request.idempotency_key, &call.headers, &parameters)?;
-        self.once(write, issue.as_ref(), self.replace_secret(write, issue.as_ref(), id, overlap))
-            .await
+        self.once(
+            write,
+            issue.as_ref(),
+            self.replace_secret(write, call.caller.role, issue.as_ref(), id, overlap),
+        )
+        .await
     }
 }
 

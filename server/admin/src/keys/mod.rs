@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_admin_api::op::{self, CreateKeyRequest};
+use tollgate_admin_api::role::Role;
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
 use tollgate_auth::{ApiKey, QuotaOverride};
 use tollgate_config::{KeyQuotaText, excerpt};
@@ -23,6 +24,7 @@ use tollgate_service::decide::{DecideError, Decider};
 use tollgate_telemetry::time_format::rfc3339;
 
 use self::request::KeyValidator;
+use crate::billing_guard::BillingGuard;
 use crate::error::{ApiError, ApiResult};
 use crate::request::{Call, Handle, Write};
 use crate::{caller, known_names, warnings};
@@ -80,6 +82,8 @@ impl Handle<op::ChangeKey> for KeyHandler<'_> {
         warnings.extend(overrides.filter_map(|own| warnings::burst(&active, own)));
         self.find(id).await?;
         let (mut before, mut after) = self.registry.preview_change(id, change.clone())?;
+        BillingGuard::new(call.caller.role, &active.authorization)
+            .check_change(&change, &before, &after)?;
         if after.tier != before.tier {
             self.check_tier(&after.client, after.tier.as_deref())?;
         }
@@ -132,6 +136,7 @@ impl KeyHandler<'_> {
     async fn add(
         &self,
         Write { actor, dry_run }: Write<'_>,
+        role: Option<Role>,
         call: Option<&IdempotentIssue>,
         request: CreateKeyRequest,
     ) -> ApiResult<KeyIssued> {
@@ -139,12 +144,14 @@ impl KeyHandler<'_> {
         let authorization = &active.authorization;
         let mut warnings = self.lifetime_warnings(request.expires_seconds);
         let spec = KeyValidator::new(&active, now).spec(request)?;
+        // The real key will get another ID.
+        let planned = spec.clone().into_key("", now);
+        BillingGuard::new(role, authorization).check_key(&planned)?;
         warnings.extend(spec.numbers.iter().filter_map(|own| warnings::burst(&active, own)));
         self.check_new_key(&spec)?;
         let row = |key: &ApiKey| KeyRow { warnings, is_never_used: true, ..row(key, now) };
         if dry_run {
-            // The real key will get another ID.
-            return Ok(self.issued(row(&spec.into_key("", now)), None));
+            return Ok(self.issued(row(&planned), None));
         }
         let IssuedKey { key, text } = Registry::mint_key(&authorization.issuing, spec, call, now)?;
         let (action, after) = (Action::ApiKeyCreated, describe(&key));
@@ -158,6 +165,7 @@ impl KeyHandler<'_> {
     async fn replace_secret(
         &self,
         Write { actor, dry_run }: Write<'_>,
+        role: Option<Role>,
         call: Option<&IdempotentIssue>,
         id: &str,
         overlap: Duration,
@@ -171,6 +179,7 @@ impl KeyHandler<'_> {
         }
         let current = self.find(id).await?;
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
+        BillingGuard::new(role, &active.authorization).check_key(&current)?;
         if dry_run {
             return Ok(self.issued(self.row(&current, now), None));
         }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use ipnet::IpNet;
 use tollgate_admin_api::keys::{validate_count, validate_field, validate_labels};
 use tollgate_admin_api::op::{CreateKeyRequest, UpdateKeyRequest};
-use tollgate_auth::{KeyQuota, KeyStatus, Labels, QuotaOverride, RouteLimit, parse_network};
+use tollgate_auth::{
+    KeyQuota, KeyStatus, Labels, QuotaOverride, RouteLimit, USER_FALLBACK_PREFIXES, parse_network,
+};
 use tollgate_config::{KeyQuotaText, Rate, excerpt};
 use tollgate_core::time::Wall;
 use tollgate_registry::{KeySpec, KeyUpdate};
@@ -51,6 +53,11 @@ impl<'a> KeyValidator<'a> {
             return Err(ApiError::bad_request(
                 "`client` is required: name the client that owns the API key",
             ));
+        }
+        if let Some(prefix) = USER_FALLBACK_PREFIXES.iter().find(|it| user.starts_with(**it)) {
+            return Err(ApiError::bad_request(format!(
+                "`user` cannot start with `{prefix}`, which stands for callers without a user"
+            )));
         }
         let labels =
             self.labels(labels.into_iter().map(|(name, value)| (name, Some(value))).collect())?;

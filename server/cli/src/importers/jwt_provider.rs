@@ -1,7 +1,9 @@
 //! Envoy's `JwtProvider`.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
-use tollgate_config::LEEWAY_MAX;
+use tollgate_config::{LEEWAY_MAX, public_issuer_claim};
 
 use super::{Field, skipped_fields};
 
@@ -59,10 +61,7 @@ pub(super) fn translate(
     let audiences = provider.get("audiences").texts();
     let mut require = vec!["exp", "iss", "aud", "sub"];
     if audiences.is_empty() {
-        note(
-            "`audiences` is empty, so JWTs with an `aud` claim are rejected; set `audiences` or \
-             `clients`",
-        );
+        note("`audiences` is empty, so JWTs with an `aud` claim are rejected; set `audiences`");
         require.retain(|claim| *claim != "aud");
     }
     if !provider.get("require_expiration").is_true() {
@@ -96,7 +95,36 @@ pub(super) fn translate(
     if jwt["keys"] == json!({}) {
         jwt.as_object_mut().map(|jwt| jwt.remove("keys"));
     }
+    if let Some(claim) = public_issuer_claim(issuer) {
+        jwt["tenants"] = json!([]);
+        note(&format!(
+            "anybody can get JWTs from this issuer, and `tenants: []` accepts them, as Envoy did; \
+             to accept only your own, set `tenant_claim: {claim}` and list them in `tenants`"
+        ));
+    }
     json!({"jwt": jwt})
+}
+
+/// Gives each issuer's users and clients a prefix, if there are several issuers.
+pub(super) fn add_prefixes(providers: &mut Map<String, Value>, notes: &mut Vec<String>) {
+    let issuer = |name: &str, provider: &Value| {
+        provider["jwt"]["issuer"].as_str().unwrap_or(name).to_owned()
+    };
+    let mut prefixes = BTreeMap::new();
+    for (name, provider) in providers.iter() {
+        // Names have at most as many bytes as prefixes.
+        prefixes.entry(issuer(name, provider)).or_insert_with(|| format!("{name:.63}:"));
+    }
+    if prefixes.len() < 2 {
+        return;
+    }
+    for (name, provider) in providers {
+        let prefix = &prefixes[&issuer(name, provider)];
+        provider["jwt"]["claims"] = json!({"user_prefix": prefix, "client_prefix": prefix});
+    }
+    let note = "added `user_prefix` and `client_prefix`, because two issuers can use one name for \
+                different callers; if equal names are the same caller, set them to `\"\"`";
+    notes.push(note.to_owned());
 }
 
 fn claim_headers(

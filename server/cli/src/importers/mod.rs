@@ -88,6 +88,7 @@ fn translate(filter: &Field<'_>, notes: &mut Vec<String>) -> Value {
             ));
         }
     }
+    jwt_provider::add_prefixes(&mut providers, notes);
     let known = ["@type", "providers", "rules", "requirement_map"];
     notes.extend(skipped_fields(*filter, &known).map(|note| format!("`jwt_authn` filter: {note}")));
     let (requirements, routes) = jwt_rules::translate(filter, notes);

@@ -156,6 +156,25 @@ section! {
         /// There is no delay for Envoy over HTTP, for a standalone edge, or while 64 responses are
         /// already delayed.
         pub(crate) invalid_key_rate: Rate = Rate { hits: 30, per: Duration::from_secs(60) },
+        /// What callers with the admin role `billing` may put into API keys.
+        ///
+        /// They cannot create, change or rotate a key that has anything else, but they can suspend,
+        /// revoke and delete it. An entry that ends in `*` stands for all names that start like it.
+        pub(crate) billing_grants: RawBillingGrants,
+    }
+}
+
+section! {
+    /// What callers with the admin role `billing` may put into API keys.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawBillingGrants {
+        /// Roles of API keys. Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
+        pub(crate) roles: Vec<String>,
+        /// Scopes of API keys. Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
+        pub(crate) scopes: Vec<String>,
+        /// Users for whom API keys act, such as `customer:*`. Default: none. Range: at most
+        /// {PROVIDER_LIST_MAX} entries.
+        pub(crate) users: Vec<String>,
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) struct RawIntrospection {
     pub(crate) client: RawOauthClient,
     /// Accepted audiences. The response's `aud` must contain one of them. Needed unless `clients`
     /// is set. Default: none. Range: at most {PROVIDER_LIST_MAX} entries.
+    ///
+    /// A token that has an `aud` never passes without it.
     #[serde(default)]
     pub(crate) audiences: Vec<String>,
     /// Accepted applications, as in a JWT provider's `clients`. An empty list accepts all. Default:
@@ -71,8 +73,8 @@ pub(crate) struct RawIntrospection {
     pub(crate) require_type: Option<bool>,
     /// Members that a response must have, beside the `aud` that `audiences` needs. Default: none.
     ///
-    /// Without `audiences`, list one that the issuer's refresh tokens lack, such as `jti` for Okta.
-    /// Write `[]` if the issuer never calls a refresh token `Bearer`.
+    /// This key is needed without `audiences` and `prefixes`. List a member that the issuer's
+    /// refresh tokens lack, such as `jti`, or write `[]` if the issuer never calls a refresh token `Bearer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) required_claims: Option<Vec<String>>,

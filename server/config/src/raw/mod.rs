@@ -10,6 +10,7 @@ mod action;
 mod agent;
 mod authorization;
 mod bounded;
+mod certificate;
 mod cluster;
 mod compose;
 mod compression;
@@ -52,6 +53,7 @@ pub(super) use self::authorization::{
 pub(super) use self::bounded::Bounded;
 use self::bounded::{HOUR, Integer, Millis, Size, millis};
 pub(super) use self::bounded::{Quantity, Ranged};
+pub(super) use self::certificate::{RawCertificate, RawCertificateSource, RawNamePart};
 pub(super) use self::cluster::{
     REPLICAS, RawAutoJoin, RawCluster, RawClusterTls, RawDurability, RawMember, RawPlaintext,
     RawSecrets,
@@ -72,8 +74,7 @@ pub(super) use self::listeners::{OFF, RawAdminListener, RawClientAuth, RawListen
 pub(crate) use self::node::RawNode;
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
-    RawCertificate, RawCertificateSource, RawClaims, RawCredentialSource, RawJwt, RawNamePart,
-    RawProvider, RawTokenBinding,
+    RawClaims, RawCredentialSource, RawJwt, RawProvider, RawTokenBinding,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
 pub(super) use self::requirement::RawRequirement;

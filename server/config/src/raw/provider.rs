@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::bounded::{DAY, HOUR, Millis, SECOND, millis};
-use super::{RawHttpProvider, RawIntrospection, RawKeys};
+use super::{RawCertificate, RawHttpProvider, RawIntrospection, RawKeys};
 use crate::macros::section;
 
 /// The most clock skew that a JWT provider may tolerate.
@@ -97,10 +97,14 @@ pub(crate) struct RawJwt {
     /// Accepted values of `tenant_claim`. An empty list accepts all tenants. Default: none. Range:
     /// at most {TENANTS_MAX} entries.
     ///
-    /// With `{tenantid}` and no list, any tenant of the issuer can get JWTs for your API and choose
-    /// their roles. In that case, check `claims.tid` in every policy that checks a role.
-    #[serde(default)]
-    pub(crate) tenants: Vec<String>,
+    /// This key is needed if `issuer` has `{tenantid}`, if `tenant_claim` is changed, or if anybody
+    /// can get tokens from the issuer, as from Google or GitHub Actions.
+    ///
+    /// With `[]`, any tenant of the issuer can get JWTs for your API and choose their roles. In
+    /// that case, check the tenant's claim in every policy that checks a role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub(crate) tenants: Option<Vec<String>>,
     /// Claim that names the tenant, such as `org_id` for Auth0. Default: `tid`.
     ///
     /// A JWT must have this claim if `tenants` is set or `issuer` has `{tenantid}`. Its value must
@@ -110,7 +114,8 @@ pub(crate) struct RawJwt {
     /// Accepted audiences. The `aud` claim must contain one of them. Default: none. Range: at most
     /// {PROVIDER_LIST_MAX} entries.
     ///
-    /// This key is needed unless `clients` is set or `required_claims` omits `aud`.
+    /// This key is needed unless `required_claims` omits `aud`, or `clients` is set for Amazon
+    /// Cognito. A JWT that has an `aud` never passes without it.
     #[serde(default)]
     pub(crate) audiences: Vec<String>,
     /// Accepted applications, matched against `client_id`, `azp`, `cid` and `appid`. An empty list
@@ -119,9 +124,7 @@ pub(crate) struct RawJwt {
     /// A JWT needs at least one of these claims, and each one present must name a listed
     /// application. Use this key for JWTs without `aud`, such as Amazon Cognito's.
     ///
-    /// Without `audiences`, a listed application's JWTs for other services are accepted too, so set
-    /// both if the issuer sends `aud`. An ID token whose `aud` is the application is rejected
-    /// unless `audiences` lists it. A JWT of type `at+jwt` may name it beside another audience.
+    /// It does not replace `audiences` for JWTs that have an `aud`.
     #[serde(default)]
     pub(crate) clients: Vec<String>,
     /// Source of the signing keys: at most one of `url`, `file`, `inline` and `secret`. Without
@@ -153,6 +156,9 @@ pub(crate) struct RawJwt {
     pub(crate) forward: bool,
     /// Accepted values of the `typ` header. List only access-token types. Default: `[at+jwt, JWT]`.
     /// Range: at most {PROVIDER_LIST_MAX} entries.
+    ///
+    /// A JWT whose claims mark it as another kind of token is rejected, unless this list also has
+    /// that kind: `id_token`, `refresh_token`, `logout+jwt` or `secevent+jwt`.
     #[serde(default = "types")]
     pub(crate) types: Vec<String>,
     /// Rejects JWTs without a `typ` header. Default: false.
@@ -222,6 +228,9 @@ section! {
         }],
         /// Forwards the header, cookie or query parameter that carries the API key. Otherwise it is
         /// removed from the request. Default: false.
+        ///
+        /// Without it, Tollgate's own keys are removed from these places on every route, also on
+        /// public ones. Other values pass there.
         pub(crate) forward: bool,
     }
 }
@@ -302,91 +311,21 @@ section! {
         /// Text that precedes every user ID, such as `corp:`, to keep the users of two issuers
         /// apart. Default: none. Range: at most {ID_PREFIX_BYTES_MAX} bytes.
         ///
-        /// Limits, policies, blocks, logs and upstreams all see the prefixed ID.
-        pub(crate) user_prefix: String,
+        /// Limits, policies, blocks, logs and upstreams all see the prefixed ID. `{tenantid}` stands
+        /// for that part of the issuer. `""` shares the names with other providers on purpose.
+        ///
+        /// See `docs/concepts/identity.md#names-from-several-providers`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schemars(with = "String"))]
+        pub(crate) user_prefix: Option<String>,
         /// Text that precedes every client ID, like `user_prefix`. Default: none. Range: at most
         /// {ID_PREFIX_BYTES_MAX} bytes.
-        pub(crate) client_prefix: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schemars(with = "String"))]
+        pub(crate) client_prefix: Option<String>,
     }
 }
 
 fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
-}
-
-/// A client certificate provider.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RawCertificate {
-    /// Accepted URIs, DNS names or subjects, maybe with `*`. A URI that ends in `/`, such as
-    /// `spiffe://prod/`, is a prefix. Required. Range: 1 to {PROVIDER_LIST_MAX} entries.
-    ///
-    /// See `docs/concepts/identity.md#client-certificates`.
-    ///
-    /// The subject counts only if the certificate has no URI or DNS name. `tollgate check` warns of
-    /// an entry that can match nothing.
-    ///
-    /// If several names match, the principal becomes the identity if it matches without a wildcard.
-    /// Otherwise the first matching URI does, or else DNS name. At the edge, the principal is the
-    /// certificate's first name. Behind a proxy, it is the first URI, or else DNS name.
-    pub(crate) trust: Vec<String>,
-    /// Source of the client certificate. Default: `connection`.
-    #[serde(default)]
-    pub(crate) from: RawCertificateSource,
-    /// Proxies that may send the certificate header, by address, network or the name in their own
-    /// certificate. Default: none.
-    ///
-    /// This key is needed with `from: xfcc` and `from: client_cert`, and is an error otherwise. The
-    /// proxy must write the header itself. In Envoy, set `forward_client_cert_details` to
-    /// `SANITIZE_SET`, or to `APPEND_FORWARD` behind another trusted proxy.
-    #[serde(default)]
-    pub(crate) proxies: Vec<String>,
-    /// Part of the certificate's name that becomes the user ID. Default: `full`.
-    #[serde(default = "whole")]
-    pub(crate) user: RawNamePart,
-    /// Part of the certificate's name that becomes the client ID. Default: `none`.
-    #[serde(default)]
-    pub(crate) client: RawNamePart,
-    /// Tier of all clients that this provider authenticates. Default: none.
-    #[serde(default)]
-    pub(crate) tier: String,
-    /// Forwards the certificate header to the upstream. Only for `from: xfcc` and
-    /// `from: client_cert`. Default: false.
-    #[serde(default)]
-    pub(crate) forward: bool,
-}
-
-const fn whole() -> RawNamePart {
-    RawNamePart::Full
-}
-
-/// Source of the client certificate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum RawCertificateSource {
-    /// The client's own TLS connection, as the edge or the proxy's check request reports it.
-    #[default]
-    Connection,
-    /// As `connection`, and also `forward_auth.certificate_header`. The proxy must verify it.
-    ForwardAuth,
-    /// The last element of the `x-forwarded-client-cert` header.
-    Xfcc,
-    /// The `client-cert` header (RFC 9440).
-    ClientCert,
-}
-
-/// Part of a certificate's name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum RawNamePart {
-    /// The value is not set.
-    #[default]
-    None,
-    /// The whole name.
-    Full,
-    /// The part after the trusted prefix, or the part that `*` matches.
-    Suffix,
 }

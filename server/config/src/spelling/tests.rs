@@ -114,7 +114,7 @@ fn advice_depends_on_the_section() {
     let route = |keys| format!("routes: [{{id: a, auth: none, {keys}}}]");
     let upstream = |keys| format!("upstreams: {{a: {{endpoints: 'a:1', {keys}}}}}");
     let jwt =
-        |keys| format!("providers: {{p: {{jwt: {{issuer: 'https://a', clients: c, {keys}}}}}}}");
+        |keys| format!("providers: {{p: {{jwt: {{issuer: 'https://a', audiences: c, {keys}}}}}}}");
     for (text, ours, wrong) in [
         (route("upstream: {name: a}"), "`service`", "routes[].id"),
         (route("max_body_size: 1MB"), "upstream: {service", "request_body"),
@@ -127,7 +127,7 @@ fn advice_depends_on_the_section() {
         (jwt("from: [{header: a, prefix: b}]"), "`scheme`", "match.path"),
         (route("match: {scheme: http}"), "redirect_to_https", "redirect.scheme"),
         (
-            "providers: {p: {jwt: {issuer: i, clients: c, secret: s}}}".into(),
+            "providers: {p: {jwt: {issuer: i, audiences: c, secret: s}}}".into(),
             "keys.secret",
             "cluster",
         ),

@@ -19,7 +19,7 @@ limits:
 tiers:
   gold: {plan: 1000/m}
 providers:
-  corp: {jwt: {issuer: 'https://idp.example', audiences: [api]}}
+  corp: {jwt: {issuer: 'https://idp.example', audiences: [api], claims: {user_prefix: '', client_prefix: ''}}}
   keys: {api_key: {from: [{header: x-key}]}}
   mesh: {certificate: {trust: ['spiffe://a/'], from: xfcc, proxies: [10.0.0.1]}}
 requirements:

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use crate::Config;
 
-const PROVIDER: &str =
-    "providers: {p: {jwt: {issuer: 'https://idp.example/{tenantid}', audiences: [a]}}}\n";
+const PROVIDER: &str = "providers: {p: {jwt: {issuer: 'https://idp.example/{tenantid}', tenants: [], audiences: [a]}}}\n";
 
 fn warned(text: &str) -> Vec<String> {
     let config = Config::parse("t.yaml", &format!("{PROVIDER}{text}"), Path::new("")).unwrap();

@@ -53,6 +53,7 @@ use std::sync::Arc;
 use tollgate_core::decision::Modes;
 use tollgate_proto::ratelimit::HeaderNames;
 
+pub use self::authorization::public_issuer_claim;
 use self::diagnostics::{Diagnostics, Field};
 use self::inputs::Inputs;
 pub(crate) use self::listeners::overlap;

@@ -27,7 +27,7 @@ const PROVIDERS: &str = "
 providers:
   keys: {api_key: {}}
   staff: {api_key: {from: [{header: x-staff}]}}
-  corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {tier: [plan]}}}
+  corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {tier: [plan], client_prefix: ''}}}
 tiers: {pro: {plan: 3/min}}
 limits: {plan: {by: [client], rate: 1/min}, org: {by: ['claim:org'], rate: 1/min}}
 routes:
@@ -62,7 +62,7 @@ fn each_credential_meets_its_own_provider() {
     let file = "
 providers:
   keys: {api_key: {}}
-  corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {user_prefix: 'corp:'}}}
+  corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {user_prefix: 'corp:', client_prefix: 'corp:'}}}
   other: {jwt: {issuer: 'https://other.test', audiences: [api]}}
 requirements: {both: {all: [keys, corp]}, either: {any: [corp, other]}}
 authorization: {revoked: [{issuer: 'https://idp.test', id: stolen}]}

@@ -22,6 +22,7 @@ providers:
     jwt:
       issuer: https://idp.example
       audiences: [api]
+      claims: {user_prefix: ''}
       keys:
         inline: '{"keys": [{"kty": "EC", "crv": "P-256",
           "x": "f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU",

@@ -72,6 +72,7 @@ pub fn authorization(
         tiers: Arc::clone(&config.tiers),
         issuers: issuers.collect(),
         issuing: config.issuing.clone(),
+        billing_grants: Arc::clone(&config.billing_grants),
         staleness_max: config.staleness_max,
         wrong_keys: config.wrong_keys_max.map(|max| (Arc::clone(&sources.key_throttle), max)),
         on_route_mismatch: config.on_route_mismatch,

@@ -12,8 +12,8 @@ use crate::ledger::NodeClient;
 const ROUNDS_MAX: usize = 5;
 
 impl AuthzService {
-    /// Evaluates a request until no lookup misses the cache. A verdict that lacked a record is never
-    /// used, because a missing revocation or block would read as none.
+    /// Evaluates a request until no lookup misses the cache. A verdict that lacked a record never
+    /// admits an authenticated caller, because a missing revocation would read as none.
     pub(super) async fn authorize_cached<'a>(
         &self,
         nodes: &NodeClient,
@@ -26,19 +26,23 @@ impl AuthzService {
             let evaluation =
                 routes.authorize_with(newest, request, self.decider.ledger().time_range());
             let (mut verdict, missing) = RecordCache::track_misses(evaluation).await;
-            if missing.records.is_empty() {
-                let lacks_blocks =
-                    self.registry.as_ref().is_some_and(|it| !it.blocks().is_loaded());
-                if lacks_blocks && verdict.outcome.as_ref().is_ok_and(|it| !is_open(it)) {
-                    verdict.deny(Denial::new(reasons::NO_NODE));
+            if !missing.records.is_empty() {
+                let fetched = nodes.read_records(&missing, nodes.timeout(deadline)).await;
+                let cache = self.registry.as_ref().and_then(|it| it.record_cache());
+                if let Some((response, cache)) = fetched.ok().zip(cache) {
+                    cache.store(&missing, &response);
+                    continue;
                 }
-                return verdict;
+                // An anonymous request has lost whatever may be an API key, and needs no record.
+                if !verdict.outcome.as_ref().is_ok_and(|it| it.identity().is_anonymous) {
+                    break;
+                }
             }
-            let fetched = nodes.read_records(&missing, nodes.timeout(deadline)).await;
-            match fetched.ok().zip(self.registry.as_ref().and_then(|it| it.record_cache())) {
-                Some((response, cache)) => cache.store(&missing, &response),
-                None => break,
+            let lacks_blocks = self.registry.as_ref().is_some_and(|it| !it.blocks().is_loaded());
+            if lacks_blocks && verdict.outcome.as_ref().is_ok_and(|it| !is_open(it)) {
+                verdict.deny(Denial::new(reasons::NO_NODE));
             }
+            return verdict;
         }
         early_denial(Denial::new(reasons::NO_NODE))
     }

@@ -21,7 +21,7 @@ const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const FILE: &str = "
 providers:
   corp: {jwt: {issuer: idp, audiences: [api], algorithms: [HS256], keys: {secret: '${file:DIR/one}'}}}
-  mesh: {certificate: {trust: ['spiffe://prod/']}}
+  mesh: {certificate: {user_prefix: '', trust: ['spiffe://prod/']}}
 limits: {lenient: {by: [ip], rate: 9/s, on_unavailable: allow}}
 routes:
   - {id: feed, match: {path: /feed/*}, auth: corp, allow: \"request.headers['x-a'] == 'b'\"}

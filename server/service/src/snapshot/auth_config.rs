@@ -62,6 +62,8 @@ pub struct Authorization {
     pub issuers: Box<[Issuer]>,
     /// How API keys are issued.
     pub issuing: IssueSettings,
+    /// What the role `billing` may put into them.
+    pub billing_grants: Arc<tollgate_config::BillingGrants>,
     /// The staleness bound for API keys and revocations; `None` for unbounded.
     pub staleness_max: Option<Duration>,
     /// The throttle for invalid API keys, and its threshold per address; `None` disables it.

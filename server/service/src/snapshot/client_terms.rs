@@ -143,15 +143,15 @@ impl ActiveConfig {
     pub(crate) fn apply_blocks(&self, plan: &mut Plan<'_>, now: Wall) {
         let blocks = &self.authorization.blocks;
         let of_ip = |text: &str| blocks.for_network(parse_network(text)?, now);
-        // Routes count a caller without a client as `user:NAME`, or else as `ip:ADDRESS`.
+        // Routes count a caller without a client as `user:NAME`, one without a user as
+        // `client:NAME`, and an anonymous one as `ip:ADDRESS`.
         let of_fallback = |value: &str| match value.split_once(':')? {
             ("user", name) => blocks.for_user(name, None, now),
+            ("client", name) => blocks.for_client(name, now),
             ("ip", address) => of_ip(address),
             _ => None,
         };
-        let of_user = |name: &str| {
-            blocks.for_user(name, None, now).or_else(|| of_ip(name.strip_prefix("ip:")?))
-        };
+        let of_user = |name: &str| blocks.for_user(name, None, now).or_else(|| of_fallback(name));
         let of_client = |name: &str| blocks.for_client(name, now).or_else(|| of_fallback(name));
         for operation in plan.operations.iter_mut().filter(|it| it.is_named() && is_deniable(it)) {
             if operation.named_value("client").and_then(of_client).is_some()

@@ -9,12 +9,14 @@ use tollgate_auth::minted::{PREFIX_BYTES_MAX, is_prefix};
 use tollgate_auth::{ApiKeySettings, PEPPER_BYTES_MIN, PEPPERS_MAX, Peppers};
 
 use super::Field;
-use crate::IssueSettings;
-use crate::authorization::InvalidKeyLimit;
+use super::names::{self, NameKind};
+use crate::authorization::{InvalidKeyLimit, Provider};
 use crate::quantity::{HumanDuration, Rate};
+use crate::raw::lengths::PROVIDER_LIST_MAX;
 use crate::raw::{RawAuthorization, RawRevokedKey, WRONG_KEYS_WINDOW};
 use crate::report::excerpt;
 use crate::validate::secret::resolve_secret;
+use crate::{BillingGrants, IssueSettings, NamePattern};
 
 /// The settings for issuing keys, and those shared by all API key providers, with the name left
 /// empty.
@@ -38,11 +40,35 @@ pub(super) fn validate(
     let peppers = Arc::new(peppers(&section.key("peppers"), &raw.peppers, base_dir));
     let settings = ApiKeySettings {
         provider: "".into(),
+        prefix: raw.prefix.as_str().into(),
         peppers: Arc::clone(&peppers),
         staleness_max: (max > Duration::ZERO).then_some(max),
         is_revoked_unknown: raw.revoked == RawRevokedKey::Unauthenticated,
     };
     (IssueSettings { prefix: raw.prefix.as_str().into(), peppers }, settings)
+}
+
+/// What the role `billing` may put into keys.
+pub(super) fn billing_grants(
+    root: &Field<'_>,
+    raw: &RawAuthorization,
+    providers: &[Provider],
+) -> BillingGrants {
+    let section = root.key("authorization");
+    let section = section.key("api_keys");
+    let section = section.key("billing_grants");
+    let raw = &raw.api_keys.billing_grants;
+    let patterns = |key: &str, list: &[String]| {
+        let field = section.key(key);
+        field.check_len(list.len(), PROVIDER_LIST_MAX);
+        field.parse_items(list, "a name, which may end in `*`", NamePattern::parse)
+    };
+    BillingGrants {
+        roles: patterns("roles", &raw.roles),
+        scopes: patterns("scopes", &raw.scopes),
+        users: patterns("users", &raw.users),
+        foreign_clients: names::prefixes(providers, NameKind::Client),
+    }
 }
 
 /// How many invalid keys an address may present before it is throttled; `None` for no limit.

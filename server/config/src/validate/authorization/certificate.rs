@@ -2,7 +2,7 @@
 
 use tollgate_auth::{CertificateSettings, CertificateSource, Certificates, NamePart, TrustedProxy};
 
-use super::Field;
+use super::{Field, names};
 use crate::authorization::ProviderSettings;
 use crate::raw::lengths::PROVIDER_LIST_MAX;
 use crate::raw::{RawCertificate, RawCertificateSource, RawNamePart};
@@ -48,6 +48,12 @@ pub(super) fn validate(
         trusted: raw.trust.clone(),
         user: part(raw.user),
         client: part(raw.client),
+        user_prefix: names::prefix(&field.key("user_prefix"), raw.user_prefix.as_deref(), false),
+        client_prefix: names::prefix(
+            &field.key("client_prefix"),
+            raw.client_prefix.as_deref(),
+            false,
+        ),
         tier: (!raw.tier.is_empty()).then(|| raw.tier.as_str().into()),
         is_forwarded: raw.forward,
     };

@@ -61,7 +61,7 @@ pub(super) fn validate(
     }
     let sent = sent(&field.key("send"), raw.send.as_deref(), protocol, &sources);
     let calls_max = field.key("max_requests").integer(raw.max_requests);
-    let mut mapping = claim_mapping(&field.key("claims"), &raw.claims);
+    let mut mapping = claim_mapping(&field.key("claims"), &raw.claims, false);
     // Beside a user's own claim, a stray `client_id` must not make a session of an answer without it.
     let default = RawClaims::default();
     let has_own_user = !raw.claims.user.is_empty() && raw.claims.user != default.user;

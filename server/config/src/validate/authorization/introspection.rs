@@ -124,7 +124,7 @@ fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Setting
         leeway: field.key("leeway").duration(raw.leeway),
         max_lifetime: None,
         is_binding_checked: raw.token_binding == RawTokenBinding::Verify,
-        mapping: claim_mapping(&field.key("claims"), &raw.claims),
+        mapping: claim_mapping(&field.key("claims"), &raw.claims, false),
         ..jwt::Settings::default()
     }
 }
@@ -133,13 +133,17 @@ fn claims(field: &Field<'_>, name: &str, raw: &RawIntrospection) -> jwt::Setting
 fn required_claims(field: &Field<'_>, raw: &RawIntrospection) -> Vec<Arc<str>> {
     let listed = raw.required_claims.as_deref();
     let mut required = claim_paths(&field.key("required_claims"), listed.unwrap_or_default());
+    let is_reported =
+        ["audiences", "required_claims"].iter().any(|key| field.key(key).is_reported());
     if !raw.audiences.is_empty() {
         required.push("aud".into());
-    } else if listed.is_none() && raw.prefixes.is_empty() && !raw.clients.is_empty() {
-        field.key("clients").warn(
-            "without `audiences`, refresh tokens are accepted if the issuer calls them `Bearer`",
-            "set `audiences`, or name a member that only access tokens have, such as \
-             `required_claims: [jti]`; write `[]` if the issuer marks its refresh tokens",
+    } else if listed.is_none() && raw.prefixes.is_empty() && !raw.clients.is_empty() && !is_reported
+    {
+        field.key("clients").reject(
+            "without `audiences`, refresh tokens would pass if the issuer calls them `Bearer`",
+            "if access tokens have an `aud`, add it, as in `audiences: [api]`; otherwise name a \
+             member that only they have, as in `required_claims: [jti]`, or write \
+             `required_claims: []` if the issuer marks its refresh tokens",
         );
     }
     required.into_iter().map(Arc::from).collect()

@@ -8,9 +8,12 @@ use tollgate_auth::jwt::{ClaimMapping, Settings, is_guid};
 use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_stray_bracket};
 
 use super::jwks::{KeyOwner, key_source};
-use super::{Field, Inputs, RESERVED_NAMES, certificate, check_name, http_provider, introspection};
+use super::{
+    Field, Inputs, RESERVED_NAMES, certificate, check_name, http_provider, introspection, names,
+    tenants,
+};
 use crate::authorization::{KeySource, Provider, ProviderSettings};
-use crate::raw::lengths::{ID_PREFIX_BYTES_MAX, PROVIDER_LIST_MAX, PROVIDERS_MAX, TENANTS_MAX};
+use crate::raw::lengths::{PROVIDER_LIST_MAX, PROVIDERS_MAX};
 use crate::raw::{self, RawCredentialSource, RawJwt, RawTokenBinding};
 use crate::report::excerpt;
 use crate::validate::is_header_name;
@@ -78,6 +81,7 @@ pub(super) fn providers(
         providers.extend(by.map(|by| Provider { name: name.as_str().into(), kind: by }));
     }
     http_provider::refuse_sent_credentials(&section, &providers);
+    names::reserve_prefixes(&mut providers);
     providers
 }
 
@@ -95,10 +99,14 @@ fn jwt_provider(
         None => unnamed_issuer(field, &raw.keys),
     };
     let clients = token_names(&field.key("clients"), &raw.clients, PROVIDER_LIST_MAX);
-    let tenants = token_names(&field.key("tenants"), &raw.tenants, TENANTS_MAX);
+    let tenants = tenants::validate(field, raw, issuer.as_ref());
     let required = required_claims(field, raw);
     check_claim_path(&field.key("tenant_claim"), &raw.tenant_claim);
-    let mapping = claim_mapping(&field.key("claims"), &raw.claims);
+    let mapping = claim_mapping(
+        &field.key("claims"),
+        &raw.claims,
+        issuer.as_ref().is_none_or(Issuer::has_tenants),
+    );
     let algorithms = algorithms(&field.key("algorithms"), &raw.algorithms);
     let sources = credential_sources(&field.key("from"), &raw.from);
     let leeway = field.key("leeway").duration(raw.leeway);
@@ -128,7 +136,12 @@ fn jwt_provider(
     Some(ProviderSettings::Token { locations: sources, is_forwarded: raw.forward, settings, keys })
 }
 
-pub(super) fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimMapping {
+/// `has_tenants` says whether the issuer has a tenant that prefixes can name.
+pub(super) fn claim_mapping(
+    section: &Field<'_>,
+    raw: &raw::RawClaims,
+    has_tenants: bool,
+) -> ClaimMapping {
     ClaimMapping {
         user: claim_paths(&section.key("user"), &raw.user),
         email: claim_paths(&section.key("email"), &raw.email),
@@ -137,8 +150,16 @@ pub(super) fn claim_mapping(section: &Field<'_>, raw: &raw::RawClaims) -> ClaimM
         roles: claim_paths(&section.key("roles"), &raw.roles),
         scopes: claim_paths(&section.key("scopes"), &raw.scopes),
         limits: limit_claims(&section.key("limits"), &raw.limits),
-        user_prefix: prefix(&section.key("user_prefix"), &raw.user_prefix),
-        client_prefix: prefix(&section.key("client_prefix"), &raw.client_prefix),
+        user_prefix: names::prefix(
+            &section.key("user_prefix"),
+            raw.user_prefix.as_deref(),
+            has_tenants,
+        ),
+        client_prefix: names::prefix(
+            &section.key("client_prefix"),
+            raw.client_prefix.as_deref(),
+            has_tenants,
+        ),
     }
 }
 
@@ -151,13 +172,6 @@ fn limit_claims(
         (limit.as_str().into(), claim_paths(&section.key(limit), paths))
     };
     raw.iter().map(entry).collect()
-}
-
-fn prefix(field: &Field<'_>, text: &str) -> Box<str> {
-    if text.len() > ID_PREFIX_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        field.expected("at most 64 printable ASCII characters, such as `corp:`", text);
-    }
-    text.into()
 }
 
 pub(super) fn claim_paths(field: &Field<'_>, raw: &[String]) -> Vec<Box<str>> {
@@ -239,17 +253,24 @@ fn required_claims(field: &Field<'_>, raw: &RawJwt) -> Vec<Arc<str>> {
         }
         None => defaults.map(|claim| (*claim).into()).collect(),
     };
-    if raw.audiences.is_empty()
-        && !is_by_client
-        && required.iter().any(|claim| **claim == *"aud")
-        && !["audiences", "clients", "required_claims"]
-            .iter()
-            .any(|key| field.key(key).is_reported())
-    {
-        let message = "a JWT provider requires `audiences`";
-        let help = "list the accepted `aud` values; for JWTs without `aud`, list client IDs in \
-                    `clients`, or set `required_claims: [exp]`";
-        field.key("audiences").error_with_help(message, Some(help));
+    // Other issuers' tokens may have an `aud`, and would all be rejected.
+    let is_cognito = raw.issuer.as_ref().is_some_and(|it| it.starts_with("https://cognito-idp."));
+    let lacks_audience = match &raw.required_claims {
+        Some(listed) => !listed.iter().any(|claim| claim == "aud"),
+        None => is_by_client && is_cognito,
+    };
+    let is_reported =
+        ["audiences", "clients", "required_claims"].iter().any(|key| field.key(key).is_reported());
+    if raw.audiences.is_empty() && !lacks_audience && !is_reported {
+        let others: Vec<_> = required.iter().map(|it| &**it).filter(|it| *it != "aud").collect();
+        field.key("audiences").reject(
+            "a JWT provider requires `audiences`",
+            format!(
+                "list the accepted `aud` values, as in `audiences: [api]`; if the JWTs have no \
+                 `aud`, write `required_claims: [{}]`",
+                others.join(", ")
+            ),
+        );
     }
     required
 }

@@ -48,10 +48,8 @@ pub(super) fn warn_of_use(
     warn_of_condition(&field.key("when"), limit.route_when.as_deref());
     warn_of_cost(&field.key("cost"), limit, route);
     warn_of_holds(field, raw, limit);
-    warn_of_keys(field, limit, |header| {
-        let mut names = raw.authorization.headers.keys().chain(route.identity_headers.keys());
-        names.any(|name| name.eq_ignore_ascii_case(header))
-    });
+    warn_of_address_headers(field, limit);
+    refuse_identity_headers(field, raw, route, limit);
     if raw.authorization.limits.iter().any(|other| **other == **name) {
         let message = format!(
             "each request counts twice against the limit `{name}`, because both the route and \
@@ -125,7 +123,7 @@ pub(super) fn warn_of_absent_values(
 
 /// Warns about an entry of `authorization.limits` or `authorization.failed_limits`.
 pub(super) fn warn_of_early_use(field: &Field<'_>, limit: &RouteLimit) {
-    warn_of_keys(field, limit, |_| false);
+    warn_of_address_headers(field, limit);
     if limit.books_hits() {
         field.warn(
             format!("limit `{}` does not queue requests before authentication", limit.name),
@@ -188,24 +186,53 @@ fn warn_of_holds(field: &Field<'_>, raw: &RawConfig, limit: &RouteLimit) {
     }
 }
 
-/// Warns of headers that look like something that Tollgate has verified.
-fn warn_of_keys(field: &Field<'_>, limit: &RouteLimit, is_identity_header: impl Fn(&str) -> bool) {
-    for (_, attribute) in &limit.by {
-        let LimitAttribute::Value(source) = attribute else { continue };
-        let Location::Header(header) = &source.location else { continue };
-        let help = if ADDRESS_HEADERS.contains(&&**header) {
+/// The headers that a limit counts by.
+fn counted_headers(limit: &RouteLimit) -> impl Iterator<Item = &str> {
+    limit.by.iter().filter_map(|(_, attribute)| match attribute {
+        LimitAttribute::Value(source) if let Location::Header(name) = &source.location => {
+            Some(&**name)
+        }
+        _ => None,
+    })
+}
+
+/// A proxy in front may overwrite such a header, which the file cannot show.
+fn warn_of_address_headers(field: &Field<'_>, limit: &RouteLimit) {
+    for header in counted_headers(limit).filter(|header| ADDRESS_HEADERS.contains(header)) {
+        field.warn(
+            format!("limit `{}` counts by the header `{header}`, which clients can forge", limit.name),
             "count by `ip`; at the edge, `trusted_proxies` and `client_address_header` say where it \
-             comes from"
-        } else if is_identity_header(header) {
-            "count by `user`, `client` or `claim:NAME`; identity headers are set after the limits"
-        } else {
-            continue;
-        };
-        let message = format!(
-            "limit `{}` counts by the header `{header}`, which clients can forge",
-            limit.name
+             comes from",
         );
-        field.warn(message, help);
+    }
+}
+
+/// Identity headers are set after the limits, which would read what the client has sent.
+fn refuse_identity_headers(
+    field: &Field<'_>,
+    raw: &RawConfig,
+    route: &RawRoute,
+    limit: &RouteLimit,
+) {
+    for header in counted_headers(limit) {
+        let of_route =
+            route.identity_headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(header));
+        let of_file =
+            raw.authorization.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(header));
+        if of_route.or(of_file).is_some_and(|(_, source)| !source.is_empty()) {
+            field.reject(
+                format!(
+                    "limit `{}` counts by the identity header `{header}`, but would read the value \
+                     that the client sends",
+                    limit.name
+                ),
+                format!(
+                    "to count the verified caller, write `by: [user]`, `by: [client]` or \
+                     `by: [\"claim:NAME\"]`; if a proxy in front sets the header, add \
+                     `identity_headers: {{{header}: \"\"}}` to the route"
+                ),
+            );
+        }
     }
 }
 

@@ -17,6 +17,7 @@ mod limit_response;
 mod limit_sources;
 mod limit_tiers;
 mod limit_warnings;
+mod names;
 mod overlaps;
 mod protected_headers;
 mod requirements;
@@ -25,6 +26,7 @@ mod route_limits;
 mod route_rollouts;
 mod routes;
 mod shared_headers;
+mod tenants;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,6 +43,7 @@ use self::expressions::Expressions;
 pub(super) use self::jwt::check_claim_path;
 use self::requirements::Requirements;
 use self::route_limits::NamedLimits;
+pub use self::tenants::public_issuer_claim;
 use super::{Field, Inputs, route_table};
 use crate::authorization::{Authorization, DecisionLog, OnRouteMismatch};
 use crate::listeners::Listeners;
@@ -95,6 +98,7 @@ pub(super) fn validate(
     limit_warnings::warn_of_unused(root, raw);
     claimed_limits::validate(root, raw, &named);
     let mut routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
+    names::refuse_shared(root, &providers, &routes);
     let published = resources::publish(root, raw, &providers, &mut routes);
     let section = root.key("authorization");
     let before = named.before_auth(&section.key("limits"), &raw.authorization.limits);
@@ -112,6 +116,7 @@ pub(super) fn validate(
         table: Arc::new(RouteTable { tolerated, protected_headers, kept_headers, ..table }),
         rules: Arc::new(rules),
         rollouts,
+        billing_grants: Arc::new(api_keys::billing_grants(root, &raw.authorization, &providers)),
         providers,
         routes,
         tolerated,
@@ -185,5 +190,7 @@ fn revoked(root: &Field<'_>, raw: &[raw::RawRevocation]) -> Vec<Revocation> {
 mod http_provider_tests;
 #[cfg(test)]
 mod limit_tests;
+#[cfg(test)]
+mod names_tests;
 #[cfg(test)]
 mod tests;

@@ -148,9 +148,9 @@ impl<'a> SharedHeaders<'a> {
             }
             names |= self.bit(name);
             if self.bit(name) == 0 && !self.reserved.has(name) {
-                field.key(name).warn(
+                field.key(name).reject(
                     format!(
-                        "clients can send `{}` on other routes, because all `identity_headers` \
+                        "clients could send `{}` on other routes, because all `identity_headers` \
                          together have more than {NAMES_MAX} names",
                         excerpt(name)
                     ),

@@ -202,7 +202,7 @@ fn jwt(text: &str) -> Result<tollgate_auth::jwt::Settings, Vec<String>> {
 }
 
 #[test]
-fn clients_take_the_place_of_audiences() {
+fn only_tokens_without_aud_omit_audiences() {
     let required = |text: &str| {
         let settings = jwt(&format!("issuer: 'https://a.example', {text}"))?;
         Ok(settings.required.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
@@ -210,18 +210,20 @@ fn clients_take_the_place_of_audiences() {
     let missing = || Err(vec!["providers.a.jwt.audiences".to_owned()]);
     assert_eq!(required("audiences: [b]"), Ok("exp iss aud sub".to_owned()));
     assert_eq!(required("audiences: [b], clients: [c]"), Ok("exp iss aud sub".to_owned()));
-    assert_eq!(required("clients: [c]"), Ok("exp iss sub".to_owned()));
+    assert_eq!(required("clients: [c]"), missing());
+    assert_eq!(required("clients: [c], required_claims: [aud]"), missing());
+    assert!(jwt("issuer: 'https://cognito-idp.eu-west-1.amazonaws.com/a', clients: [c]").is_ok());
     assert_eq!(required("clients: [c], required_claims: [exp]"), Ok("exp".to_owned()));
     assert_eq!(required("required_claims: [exp]"), Ok("exp".to_owned()));
     assert_eq!(required("clients: []"), missing());
     assert_eq!(required("required_claims: [aud]"), missing());
     let empty = "providers.a.jwt.clients[1]".to_owned();
-    assert_eq!(required("clients: [c, '']"), Err(vec![empty]));
+    assert_eq!(required("audiences: [b], clients: [c, '']"), Err(vec![empty]));
 }
 
 #[test]
 fn issuer_tenant_must_be_in_path() {
-    let issuer = |issuer: &str| jwt(&format!("issuer: '{issuer}', audiences: [b]"));
+    let issuer = |issuer: &str| jwt(&format!("issuer: '{issuer}', audiences: [b], tenants: [a]"));
     assert!(issuer("https://login.example/{tenantid}/v2.0").unwrap().issuer.has_tenants());
     for invalid in [
         "https://{tenant}.example/",
