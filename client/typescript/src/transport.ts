@@ -1,6 +1,7 @@
 // HTTP calls with failover and retries within one deadline. Callers make them safe to repeat.
 
 import { RejectedError, TollgateError, UnavailableError } from "./errors.js";
+import { bypassProxy } from "./proxy.js";
 import { environment, isNode, wait } from "./runtime.js";
 import type { TollgateOptions } from "./types.js";
 
@@ -40,6 +41,8 @@ export class Transport {
   readonly #token: string;
   readonly #fetch: TollgateOptions["fetch"];
   readonly #redirects: RequestInit;
+  /** The options that keep a call away from a proxy, by its endpoint. */
+  readonly #direct = new Map<string, object>();
   readonly #bytesMax: number;
   #current = 0;
 
@@ -52,6 +55,8 @@ export class Transport {
     // Only these two values keep Node from copying each body. Cloudflare Workers reject them.
     const isNodes = !options.fetch && isNode();
     this.#redirects = isNodes ? { redirect: "error", window: null } : { redirect: "manual" };
+    for (const endpoint of options.fetch ? [] : this.#endpoints)
+      this.#direct.set(endpoint, bypassProxy(endpoint));
     this.#bytesMax = bytesMax;
     this.timeoutMs = options.timeoutMs ?? timeoutMs;
     // Longer timers overflow, and fire at once.
@@ -77,8 +82,8 @@ export class Transport {
     let refusals = 0;
     signal?.throwIfAborted();
     for (let attempt = 1; ; attempt++) {
-      const url = (this.#endpoints[index] ?? "") + path;
-      const result = await this.#attempt(url, body, call, Math.min(shareMs, leftMs()));
+      const endpoint = this.#endpoints[index] ?? "";
+      const result = await this.#attempt(endpoint, path, body, call, Math.min(shareMs, leftMs()));
       if (!(result instanceof UnavailableError)) {
         if (attempt > 1) this.#current = index;
         return result;
@@ -104,7 +109,14 @@ export class Transport {
     return this.call(path, body, { read: (json, { ok }) => (ok ? json : undefined) });
   }
 
-  async #attempt<T>(url: string, fields: object | null, call: Call<T>, timeoutMs: number) {
+  async #attempt<T>(
+    endpoint: string,
+    path: string,
+    fields: object | null,
+    call: Call<T>,
+    timeoutMs: number,
+  ) {
+    const url = endpoint + path;
     const body = fields && encode(fields);
     // A character takes at most three bytes, so most bodies need no count.
     if (body && body.length * 3 > REQUEST_BYTES_MAX && new Blob([body]).size > REQUEST_BYTES_MAX)
@@ -114,6 +126,7 @@ export class Transport {
     headers["tollgate-timeout-ms"] = String(Math.floor(timeoutMs));
     if (this.#token) headers.authorization = `Bearer ${this.#token}`;
     const init = { method: call.method ?? "POST", headers, body, signal: controller.signal };
+    Object.assign(init, this.#direct.get(endpoint));
     let error;
     try {
       // This keeps the deadline even if a user's `fetch` ignores its signal.
