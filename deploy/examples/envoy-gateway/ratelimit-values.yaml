@@ -4,7 +4,9 @@ config:
     rateLimit:
       # Envoy Gateway requires a Redis URL. Tollgate ignores it.
       backend: {type: Redis, redis: {url: "unused:6379"}}
-      # Envoy allows a request if its call takes longer. The default is 20ms.
+      # Without this, Envoy forwards a request uncounted if its call fails.
+      failClosed: true
+      # A call that takes longer fails. The default is 20ms.
       timeout: 1s
     provider:
       kubernetes:
