@@ -42,7 +42,9 @@ routes:
   - {{id: grpc, match: {{path: /grpc/*}}, auth: none, upstream: {{service: grpc}}}}
 "
     );
-    let edge = format!("{DECIDE}, edge: {{address: '127.0.0.1:0', trusted_proxies: [127.0.0.1]}}");
+    let edge = format!(
+        "{DECIDE}, edge: {{address: '127.0.0.1:0', trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for}}"
+    );
     let mut node = NodeSpec::new(NonZeroUsize::MIN, &edge, &sections);
     node.config = node.config.replace("http: {", "http: {forward_auth: {proxies: [127.0.0.1]}, ");
     let node = |listener| NodeSpec { listener, ..node.clone() };

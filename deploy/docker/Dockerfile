@@ -2,7 +2,7 @@
 # the repository, with Docker 20.10 or later:
 #
 #   docker build -t tollgate -f deploy/docker/Dockerfile .
-#   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 8000:8000 -p 8080:8080 -p 127.0.0.1:6070:6070 tollgate
+#   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 127.0.0.1:8000:8000 -p 127.0.0.1:8080:8080 -p 127.0.0.1:6070:6070 tollgate
 #
 # The container's arguments are passed to `tollgate`. Without arguments, it runs the demo.
 #

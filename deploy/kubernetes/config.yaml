@@ -41,6 +41,7 @@ data:
       admin:
         address: '[::]:6070'
       grpc:
+        address: '[::]:8081'
         allow_from:
         - 127.0.0.1
         - ::1
@@ -50,6 +51,7 @@ data:
         - 192.168.0.0/16
         - fc00::/7
       http:
+        address: '[::]:8080'
         allow_from:
         - 127.0.0.1
         - ::1

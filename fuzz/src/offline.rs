@@ -16,7 +16,7 @@ const REQUESTS_MAX: u64 = 200;
 
 const FILE: &str = "
 node: {data_dir: data}
-listeners: {edge: {address: ':8000', trusted_proxies: [10.0.0.0/8]}}
+listeners: {edge: {address: ':8000', trusted_proxies: [10.0.0.0/8], client_address_from: x_forwarded_for}}
 upstreams: {shop: {endpoints: ['127.0.0.1:1']}}
 providers: {keys: {api_key: {}}}
 tiers: {pro: {plan: 5/min}}

@@ -5,16 +5,19 @@
 //! lock others out, and a proxy's active connections stay. A request only marks its connection; the
 //! lock is taken on open and close.
 
+mod handle;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
 use std::ops::Bound::{Excluded, Unbounded};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{self, AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
+pub use self::handle::{Connection, RequestGuard};
 use crate::events::{self, log};
 use crate::log_throttle::LogThrottle;
 use crate::stream::{Peer, subscriber_prefix};
@@ -51,25 +54,19 @@ pub enum EvictionPolicy {
     Any,
 }
 
-/// A handle for marking a connection's use. The default is untracked.
-#[derive(Clone, Debug, Default)]
-pub struct Connection(Option<Arc<ConnectionState>>);
-
-/// A request in flight, until it is dropped.
-#[derive(Debug)]
-pub struct RequestGuard(Connection);
-
 /// The state of one connection.
 struct ConnectionState {
     all: Arc<Connections>,
     number: u64,
     listener: usize,
     /// Changes only under the lock of `all`.
-    origin: Mutex<Origin>,
+    peer: Mutex<Peer>,
     /// The second in which it was used last; with [`UNUSED`], in which it began.
     last_used: AtomicU32,
     in_flight: AtomicU32,
     is_evicted: AtomicBool,
+    /// Whether its peer has lost its access, so that its task must end at once.
+    is_cut: AtomicBool,
     /// Starts its drain.
     drain_token: OnceLock<CancellationToken>,
     task: OnceLock<AbortHandle>,
@@ -154,10 +151,11 @@ impl Connections {
             all: Arc::clone(self),
             number: table.next,
             listener,
-            origin: Mutex::new(origin),
+            peer: Mutex::new(peer),
             last_used: AtomicU32::new(self.now.load(Ordering::Relaxed) | UNUSED),
             in_flight: AtomicU32::new(0),
             is_evicted: AtomicBool::new(false),
+            is_cut: AtomicBool::new(false),
             drain_token: OnceLock::new(),
             task: OnceLock::new(),
         });
@@ -177,6 +175,20 @@ impl Connections {
             if waited >= BUSY_GRACE || (waited >= IDLE_GRACE && !is_busy) {
                 conn.task.get().into_iter().for_each(AbortHandle::abort);
             }
+        }
+    }
+
+    /// Ends the connections of `listener` whose peers are not allowed, with their requests.
+    pub(crate) fn cut_unless(&self, listener: usize, is_allowed: &dyn Fn(Peer) -> bool) {
+        let open: Vec<_> = {
+            let table = self.table();
+            let closing = table.closing.iter().map(|(conn, _)| conn);
+            let all = table.by_origin.values().flat_map(BTreeMap::values).chain(closing);
+            all.filter(|conn| conn.listener == listener).cloned().collect()
+        };
+        for conn in open.iter().filter(|conn| !is_allowed(conn.peer())) {
+            conn.is_cut.store(true, Ordering::SeqCst);
+            conn.abort_if_cut();
         }
     }
 
@@ -309,85 +321,26 @@ impl ConnectionState {
         Usage { is_busy, idle, was_used: last_used & UNUSED == 0 }
     }
 
+    fn peer(&self) -> Peer {
+        *self.peer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn origin(&self) -> Origin {
-        *self.origin.lock().unwrap_or_else(PoisonError::into_inner)
+        Origin::from_peer(self.peer())
+    }
+
+    /// The cut and the task arrive in either order, from two threads.
+    fn abort_if_cut(&self) {
+        atomic::fence(Ordering::SeqCst);
+        if self.is_cut.load(Ordering::SeqCst)
+            && let Some(task) = self.task.get()
+        {
+            task.abort();
+        }
     }
 
     fn start_drain(&self) {
         self.drain_token.get().into_iter().for_each(CancellationToken::cancel);
-    }
-}
-
-impl Connection {
-    /// Marks that it was used now.
-    pub fn touch(&self) {
-        let Some(conn) = &self.0 else { return };
-        conn.last_used.store(conn.all.now.load(Ordering::Relaxed), Ordering::Relaxed);
-    }
-
-    /// Marks it as in use until the result is dropped.
-    #[must_use]
-    pub fn start_request(&self) -> RequestGuard {
-        if let Some(conn) = &self.0 {
-            conn.in_flight.fetch_add(1, Ordering::Relaxed);
-        }
-        RequestGuard(self.clone())
-    }
-
-    pub(crate) fn is_tracked(&self) -> bool {
-        self.0.is_some()
-    }
-
-    /// Cancels `token` when the connection is evicted, or now if it already has been.
-    pub(crate) fn cancel_on_eviction(&self, token: CancellationToken) {
-        let Some(conn) = &self.0 else { return };
-        let _ = conn.drain_token.set(token);
-        if conn.is_evicted.load(Ordering::Relaxed) {
-            conn.start_drain();
-        }
-    }
-
-    /// Replaces the proxy's address by that of the client, as the PROXY protocol reports it.
-    pub fn set_peer(&self, peer: Peer) {
-        let Some(conn) = &self.0 else { return };
-        let origin = Origin::from_peer(peer);
-        let mut table = conn.all.table();
-        if let Some(removed) = table.remove(conn.origin(), conn.number) {
-            *conn.origin.lock().unwrap_or_else(PoisonError::into_inner) = origin;
-            table.insert(origin, removed);
-        }
-    }
-
-    /// Whether the connection was evicted without ever having had a request.
-    pub(crate) fn is_evicted_unused(&self) -> bool {
-        let Some(conn) = &self.0 else { return false };
-        let Usage { is_busy, was_used, .. } = conn.usage(0);
-        conn.is_evicted.load(Ordering::Relaxed) && !was_used && !is_busy
-    }
-
-    /// Registers the task that serves it.
-    pub(crate) fn set_task(&self, task: AbortHandle) {
-        let Some(conn) = &self.0 else { return };
-        let _ = conn.task.set(task);
-    }
-
-    /// The task that serves it.
-    pub fn task(&self) -> Option<&AbortHandle> {
-        self.0.as_ref()?.task.get()
-    }
-
-    /// Unregisters the closed connection.
-    pub(crate) fn release(&self) {
-        let Some(conn) = &self.0 else { return };
-        conn.all.release(conn);
-    }
-}
-
-impl Drop for RequestGuard {
-    fn drop(&mut self) {
-        self.0.touch();
-        let Some(conn) = &self.0.0 else { return };
-        conn.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -257,8 +257,7 @@ impl Acceptor {
                 accepted = poll_fn(|cx| listener.poll(cx)) => accepted,
             };
             match accepted {
-                Ok((stream, peer)) if is_allowed(peer) => self.dispatch(stream, peer),
-                Ok(_) => {}
+                Ok((stream, peer)) => self.dispatch(stream, peer, &is_allowed),
                 // The peer went away, or file descriptors ran out: neither ends the listener.
                 Err(error) => {
                     if let Some(number) = self.failed.count() {
@@ -281,6 +280,12 @@ impl Acceptor {
         self.all.open(self.listener)
     }
 
+    /// Ends this listener's open connections from peers that are no longer allowed. To leave no gap,
+    /// change what [`Acceptor::accept_from`] allows first.
+    pub fn cut_unless(&self, is_allowed: impl Fn(Peer) -> bool) {
+        self.all.cut_unless(self.listener, &is_allowed);
+    }
+
     /// Drains the kernel's accept queue: those clients are already connected, and their requests
     /// would be lost.
     fn accept_backlog(
@@ -292,14 +297,15 @@ impl Acceptor {
         for _ in 0..PENDING_MAX {
             // Stop on an empty queue or any error.
             let Ok((stream, peer)) = listener.accept() else { break };
-            if is_allowed(peer) {
-                self.dispatch(stream, peer);
-            }
+            self.dispatch(stream, peer, &is_allowed);
         }
         Ok(())
     }
 
-    fn dispatch(&self, stream: StdStream, peer: Peer) {
+    fn dispatch(&self, stream: StdStream, peer: Peer, is_allowed: &dyn Fn(Peer) -> bool) {
+        if !is_allowed(peer) {
+            return;
+        }
         // Skip stopped cores, which would always have the fewest.
         let alive = self.cores.iter().filter(|core| !core.sender.is_closed());
         let least = alive.min_by_key(|core| core.open.load(Ordering::Relaxed));
@@ -309,6 +315,10 @@ impl Acceptor {
             return self.refuse(peer, "connections_max");
         };
         let open = OpenGuard::new(&core.open, tracker);
+        // A cut between the first check and the admission has missed this connection.
+        if !is_allowed(peer) {
+            return;
+        }
         if core.sender.try_send(NewConnection { stream, peer, listener, open }).is_err() {
             self.refuse(peer, "the worker thread's queue is full");
         }

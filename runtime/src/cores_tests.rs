@@ -36,7 +36,7 @@ fn stopped_core_gets_no_connections() {
 
 fn connect(acceptor: &Acceptor) {
     let (stream, _) = std::os::unix::net::UnixStream::pair().unwrap();
-    acceptor.dispatch(StdStream::Unix(stream), Peer::Local);
+    acceptor.dispatch(StdStream::Unix(stream), Peer::Local, &|_| true);
 }
 
 /// A flood on one listener does not lock clients out of the others.

@@ -69,9 +69,9 @@ tollgate_runtime::declare_events! {
         /// The socket for hot restarts failed, so no other edge can take over from this one.
         /// Action: Check `error` and the directory of the admin socket.
         pub(crate) HOT_RESTART_UNAVAILABLE = WARN "hot_restart_unavailable" [error],
-        /// The gRPC or HTTP listener accepts calls from any address without credentials. Action:
-        /// Set its `allow_from` or `tls.client_ca`. Behind a firewall, `allow_from: ["0.0.0.0/0",
-        /// "::/0"]` silences the warning.
+        /// The demo, or a node that the variables of envoyproxy/ratelimit configure, accepts calls
+        /// from any address without credentials. Action: Set `TOLLGATE_ALLOW_FROM`. Behind a
+        /// firewall, `0.0.0.0/0,::/0` silences the warning.
         pub(crate) LISTENER_OPEN_TO_ALL = WARN "listener_open_to_all" [listener],
         /// Startup is complete, and the listeners accept connections.
         pub(crate) READY = INFO "ready" [version],
@@ -86,8 +86,5 @@ tollgate_runtime::declare_events! {
         /// `tollgate serve` found neither a `tollgate.yaml` nor a variable of envoyproxy/ratelimit.
         /// Action: Run `tollgate init`, or pass `--config`.
         pub(crate) FILE_NOT_FOUND = WARN "file_not_found" [file],
-        /// A `tollgate.yaml` exists but is ignored, and environment variables configure the node.
-        /// Action: Pass `--config` to use the file.
-        pub(crate) FILE_NOT_READ = WARN "file_not_read" [file, why],
     }
 }

@@ -166,18 +166,24 @@ fn exit_status(
 /// The configuration file used without `--config`.
 const DEFAULT_CONFIG: &str = "tollgate.yaml";
 
-/// Runs a node without `--config`: from the default file if it exists, unless the variables are in
-/// use or the binary was started as `ratelimit`; otherwise from the variables.
+/// Runs a node without `--config`: from the default file if it exists, or else from the variables.
+/// If both are there, either guess could leave a node without the limits that it is meant to have.
 fn serve_without_file(is_reference: bool) -> CliResult {
     let path = Path::new(DEFAULT_CONFIG);
-    let has_file = path.exists();
-    let skip_reason = if is_reference {
+    let reason_for_variables = if is_reference {
         Some("the binary was started as `ratelimit`".to_owned())
     } else {
         environment::usage_reason(|name| std::env::var_os(name).is_some(), Path::exists)
     };
-    if has_file && skip_reason.is_none() {
-        return serve(path, None, Vec::new());
+    if path.exists() {
+        let Some(reason) = reason_for_variables else { return serve(path, None, Vec::new()) };
+        let message = format!(
+            "cannot tell whether {DEFAULT_CONFIG} or the variables of envoyproxy/ratelimit \
+             configure this node: the file exists, and {reason}; pass `--config {DEFAULT_CONFIG}` \
+             to use the file, or start in a directory without it to use the variables"
+        );
+        let next = format!("tollgate serve --config {DEFAULT_CONFIG}");
+        return Err(CliError::new(Cause::Configuration, message, next));
     }
     let Settings { config, health, xds } = match environment::read(value) {
         Ok(settings) => settings,
@@ -189,21 +195,13 @@ fn serve_without_file(is_reference: bool) -> CliResult {
         }
     };
     let events = log::init(&config.telemetry);
-    match skip_reason {
-        Some(why) if has_file => log!(
-            events::FILE_NOT_READ,
-            file = DEFAULT_CONFIG,
-            why,
-            "ignoring {DEFAULT_CONFIG} and using the environment variables of \
-             envoyproxy/ratelimit, because {why}; pass `--config {DEFAULT_CONFIG}` to use the file"
-        ),
-        Some(_) => {}
-        None => log!(
+    if reason_for_variables.is_none() {
+        log!(
             events::FILE_NOT_FOUND,
             file = DEFAULT_CONFIG,
             "no {DEFAULT_CONFIG} in the working directory, so the defaults of \
              envoyproxy/ratelimit apply; create one with `tollgate init`, or pass `--config FILE`"
-        ),
+        );
     }
     let loaded = match xds {
         Some(settings) => LoadedConfig::xds(config, settings, health),

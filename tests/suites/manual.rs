@@ -14,7 +14,6 @@ use tollgate_tests::{binary, skip, terminal};
 
 use self::blocks::{Block, Kind};
 use self::runner::{Dependencies, PageRunner};
-use crate::deploy::files::OPEN_LISTENER;
 
 /// The keys that a fragment about `cluster` leaves out.
 const CLUSTER: &str = "cluster:
@@ -35,10 +34,7 @@ fn refusal(block: &Block) -> anyhow::Result<Option<String>> {
     let checked = binary::command()?.arg("check").arg(file).output()?;
     let printed = [checked.stdout, checked.stderr].concat();
     let printed = String::from_utf8_lossy(&printed);
-    // A complete file, used unchanged, must not expose clients' quotas.
-    let is_whole = block.text.starts_with("# tollgate.yaml") || block.written_config().is_some();
-    let is_open = is_whole && printed.contains(OPEN_LISTENER);
-    let is_refused = !checked.status.success() || is_open;
+    let is_refused = !checked.status.success();
     Ok(is_refused.then(|| format!("{}: {printed}", block.at)))
 }
 

@@ -15,8 +15,9 @@ imagePullSecrets: []
 
 # The content of tollgate.yaml: limits, providers, routes and so on. The chart adds the addresses,
 # members, directories and secrets. Without limits, `include` or rate-limit files, it adds the limit
-# `example`. Edges take only `edge` from `listeners`. With a metered or credit limit, set
-# `anonymous: false` in `listeners.grpc` and `listeners.http`: see docs/operations/kubernetes.md.
+# `example`. Edges take only `edge` from `listeners`. With a metered or credit limit, or without
+# the NetworkPolicy, `listeners.grpc` and `listeners.http` must set `anonymous` or `allow_from`: see
+# docs/operations/kubernetes.md.
 config: {}
 # Further files beside tollgate.yaml, by name: those of `config.include`, rate-limit files, a JWKS.
 files: {}

@@ -3,8 +3,10 @@ node:
 listeners:
   grpc:
     address: "[::]:8081"
+    anonymous: false
   http:
     address: "[::]:8080"
+    anonymous: false
   admin:
     address: "127.0.0.1:6070"
 bounds:

@@ -67,6 +67,20 @@ fn other_certificates_need_their_ca() {
 }
 
 #[test]
+fn expired_ca_vouches_for_nobody() {
+    let key = KeyPair::generate().unwrap();
+    let renewed = params().self_signed(&key).unwrap();
+    let mut expired = params();
+    expired.not_after = date_time_ymd(2019, 1, 1);
+    let expired = CertifiedIssuer::self_signed(expired, key).unwrap();
+    let leaf = CertificateParams::new(["a".to_owned()]).unwrap();
+    let leaf = leaf.signed_by(&KeyPair::generate().unwrap(), &expired).unwrap();
+    assert!(verify(&expired.pem(), &leaf, "a").contains("2019"));
+    assert!(verify(&(expired.pem() + &self_signed(|_| {}).pem()), &leaf, "a").contains("2019"));
+    assert_eq!(verify(&(expired.pem() + &renewed.pem()), &leaf, "a"), "ok");
+}
+
+#[test]
 fn only_a_ca_vouches_for_others() {
     for is_ca in [IsCa::ExplicitNoCa, IsCa::NoCa] {
         let mut params = params();

@@ -1,5 +1,6 @@
 //! Verifies a peer's certificate against a set of trusted ones.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -9,12 +10,17 @@ use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use x509_parser::time::ASN1Time;
 
-/// Trusted certificates. Each vouches for itself, and a CA also for those that it has signed.
+/// Trusted certificates. Until it expires, each vouches for itself, and a CA also for those that it
+/// has signed.
 #[derive(Debug)]
 pub struct Trust {
     roots: RootCertStore,
-    issuers: RootCertStore,
+    /// The certificates that may sign others.
+    issuers: Arc<RootCertStore>,
+    /// The last valid second of each issuer, in their order.
+    expiries: Vec<UnixTime>,
     listed: Vec<CertificateDer<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -37,13 +43,18 @@ impl Trust {
         let mut roots = RootCertStore::empty();
         listed.retain(|certificate| roots.add(certificate.clone()).is_ok());
         let mut issuers = RootCertStore::empty();
-        issuers.add_parsable_certificates(listed.iter().filter(|it| !is_end_entity(it)).cloned());
+        let mut expiries = Vec::new();
+        for certificate in listed.iter().filter(|it| !is_end_entity(it)) {
+            if issuers.add(certificate.clone()).is_ok() {
+                expiries.push(expiry(certificate));
+            }
+        }
         // A program that uses the client crate may have installed another provider.
         let algorithms = match CryptoProvider::get_default() {
             Some(provider) => provider.signature_verification_algorithms,
             None => aws_lc_rs::default_provider().signature_verification_algorithms,
         };
-        Self { roots, issuers, listed, algorithms }
+        Self { roots, issuers: Arc::new(issuers), expiries, listed, algorithms }
     }
 
     /// Trusts the certificates in `text`.
@@ -54,10 +65,36 @@ impl Trust {
         CertificateDer::pem_slice_iter(text).collect::<Result<_, _>>().map(Self::new)
     }
 
-    /// The trusted certificates that may sign others.
-    #[must_use]
-    pub const fn issuers(&self) -> &RootCertStore {
-        &self.issuers
+    /// Runs `verify` with the CAs that have not expired at `now`. rustls gives a trust anchor no
+    /// dates (RFC 5280 §6.1.1), but people rely on them to end a CA, and OpenSSL and Go check them.
+    ///
+    /// # Errors
+    /// That of `verify`, or the expiry of the CA that would have vouched.
+    pub fn verify_by_issuers(
+        &self,
+        now: UnixTime,
+        verify: impl Fn(Arc<RootCertStore>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let verify = |issuers: Arc<RootCertStore>| {
+            if issuers.is_empty() {
+                return Err(CertificateError::UnknownIssuer.into());
+            }
+            verify(issuers)
+        };
+        if self.expiries.iter().all(|not_after| now <= *not_after) {
+            return verify(Arc::clone(&self.issuers));
+        }
+        let all = self.issuers.roots.iter().zip(self.expiries.iter().copied());
+        let (current, expired): (Vec<_>, Vec<_>) =
+            all.partition(|(_, not_after)| now <= *not_after);
+        let current = current.into_iter().map(|(issuer, _)| issuer.clone()).collect();
+        let Err(error) = verify(Arc::new(current)) else { return Ok(()) };
+        for (issuer, not_after) in expired {
+            if verify(Arc::new(RootCertStore { roots: vec![issuer.clone()] })).is_ok() {
+                return Err(CertificateError::ExpiredContext { time: now, not_after }.into());
+            }
+        }
+        Err(error)
     }
 
     /// All trusted certificates.
@@ -82,9 +119,8 @@ impl Trust {
         }
         let parsed = x509_parser::parse_x509_certificate(certificate);
         let (_, parsed) = parsed.map_err(|_| CertificateError::BadEncoding)?;
-        let [not_before, not_after] = [parsed.validity.not_before, parsed.validity.not_after]
-            .map(|time| Duration::from_secs(u64::try_from(time.timestamp()).unwrap_or(0)))
-            .map(UnixTime::since_unix_epoch);
+        let not_before = unix_time(parsed.validity.not_before);
+        let not_after = unix_time(parsed.validity.not_after);
         if now < not_before {
             return Err(CertificateError::NotValidYetContext { time: now, not_before }.into());
         }
@@ -97,6 +133,18 @@ impl Trust {
             PeerRole::Client => usage.value.client_auth,
         });
         if has_purpose { Ok(true) } else { Err(CertificateError::InvalidPurpose.into()) }
+    }
+}
+
+fn unix_time(time: ASN1Time) -> UnixTime {
+    UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(time.timestamp()).unwrap_or(0)))
+}
+
+/// A CA's last valid second. One whose dates cannot be read counts as expired.
+fn expiry(certificate: &CertificateDer<'_>) -> UnixTime {
+    match x509_parser::parse_x509_certificate(certificate) {
+        Ok((_, parsed)) => unix_time(parsed.validity.not_after),
+        Err(_) => UnixTime::since_unix_epoch(Duration::ZERO),
     }
 }
 
@@ -121,13 +169,15 @@ impl ServerCertVerifier for Trust {
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(end_entity)?;
         if !self.accepts_directly(end_entity, PeerRole::Server, now)? {
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &self.issuers,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
+            self.verify_by_issuers(now, |issuers| {
+                verify_server_cert_signed_by_trust_anchor(
+                    &parsed,
+                    &issuers,
+                    intermediates,
+                    now,
+                    self.algorithms.all,
+                )
+            })?;
         }
         verify_server_name(&parsed, server_name)?;
         Ok(ServerCertVerified::assertion())

@@ -32,16 +32,15 @@ node reloads the file when it changes, so the file and the files it lists must
 be regular files, not pipes. `docs/reference/config.example.yaml` shows every
 key.
 
-Without `--config`, the node reads `./tollgate.yaml`. It uses the variables of
-envoyproxy/ratelimit instead if any of the following is true:
+Without `--config`, the node reads `./tollgate.yaml`, or the variables of
+envoyproxy/ratelimit if that file does not exist. It refuses to guess, and
+exits, if the file exists and any of the following is true:
 
-  - ./tollgate.yaml does not exist
   - one of the variables is set, even to an empty value
   - the directory /srv/runtime_data/current exists
   - the binary was started under the name ratelimit
 
-The node logs `file_not_read` if it skips an existing file. A binary named
-`ratelimit` runs `tollgate serve` when it has no arguments.
+A binary named `ratelimit` runs `tollgate serve` when it has no arguments.
 
 `--recover-from` replaces the node's data, and keeps the old files. A cluster
 member bootstraps a new cluster, which the others join with empty directories.

@@ -74,6 +74,8 @@ pub struct EdgeListener {
     pub address: SocketAddr,
     /// Terminates TLS, if configured.
     pub tls: TlsAcceptor,
+    /// The clients that may connect. With the PROXY protocol, the edge checks them itself.
+    pub allow_from: AllowFrom,
     /// The listener's settings.
     pub config: EdgeListenerConfig,
 }
@@ -182,7 +184,7 @@ fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState>
     // Every address answers challenges, since the CA also follows redirects.
     let managed = all.iter().find_map(|at| at.tls.managed());
     let challenges = managed.map(|it| Arc::new(Challenges(it.clone())) as Arc<dyn AcmeChallenges>);
-    let address = |(EdgeListener { address, tls, config }, name): (&EdgeListener, _)| {
+    let address = |EdgeListener { address, tls, allow_from, config }: &EdgeListener| {
         let to_https = config.to_https;
         let client = Downstream {
             // The port that clients connect to, as reported to upstreams.
@@ -193,12 +195,11 @@ fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState>
             challenges: challenges.clone(),
             ..Downstream::default()
         };
-        let allow_from = || AllowFrom::new(name, &config.allow_from);
         let proxy_protocol =
-            config.proxy_protocol.clone().map(|proxies| (proxies.into(), allow_from()));
+            config.proxy_protocol.clone().map(|proxies| (proxies.into(), allow_from.clone()));
         ListenerState { tls: tls.clone(), proxy_protocol, client, draining: draining.clone() }
     };
-    all.iter().zip(LISTENER_NAMES).map(address).collect()
+    all.iter().map(address).collect()
 }
 
 /// Gives the edge the HTTP-01 challenges of the managed certificate.

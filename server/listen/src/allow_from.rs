@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ::metrics::Counter;
+use arc_swap::ArcSwap;
 use ipnet::IpNet;
 use tollgate_auth::network_contains;
 use tollgate_runtime::log_throttle::LogThrottle;
@@ -11,17 +11,16 @@ use tollgate_telemetry::metrics;
 
 use crate::events::{self, log};
 
-/// The networks of one listener.
+/// The networks of one listener. Clones see the same list, which a reload can replace.
 #[derive(Clone, Debug)]
-pub struct AllowFrom(Option<Arc<Networks>>);
+pub struct AllowFrom(Arc<Networks>);
 
 #[derive(Debug)]
 struct Networks {
     listener: &'static str,
     /// The configuration key that lists them.
     key: &'static str,
-    networks: Box<[IpNet]>,
-    refused: Counter,
+    networks: ArcSwap<Vec<IpNet>>,
     log_throttle: LogThrottle,
 }
 
@@ -37,22 +36,37 @@ impl AllowFrom {
     }
 
     fn with_key(key: &'static str, listener: &'static str, networks: &[IpNet]) -> Self {
-        Self((!networks.is_empty()).then(|| {
-            let (refused, log_throttle) =
-                (metrics::refused_peers(listener), LogThrottle::default());
-            Arc::new(Networks { listener, key, networks: networks.into(), refused, log_throttle })
-        }))
+        let log_throttle = LogThrottle::default();
+        let new =
+            Self(Arc::new(Networks { listener, key, networks: ArcSwap::default(), log_throttle }));
+        new.replace(networks);
+        new
     }
 
-    /// Whether `peer` may connect; refusals are counted. File permissions govern Unix sockets.
+    /// Replaces the list, and returns whether that has changed it.
+    pub fn replace(&self, networks: &[IpNet]) -> bool {
+        if !networks.is_empty() {
+            // The metric is exported from now on, so that its first refusal is an increase.
+            metrics::refused_peers(self.0.listener).increment(0);
+        }
+        *self.0.networks.swap(Arc::new(networks.to_vec())) != networks
+    }
+
+    /// Whether the list admits `peer`. File permissions govern Unix sockets.
+    pub fn contains(&self, peer: Peer) -> bool {
+        let Peer::Address(address) = peer else { return true };
+        let networks = self.0.networks.load();
+        networks.is_empty() || networks.iter().any(|it| network_contains(it, address.ip()))
+    }
+
+    /// Like [`Self::contains`], but counts and logs a refusal.
     pub fn allows(&self, peer: Peer) -> bool {
-        let (Some(inner), Peer::Address(address)) = (&self.0, peer) else { return true };
-        if inner.networks.iter().any(|network| network_contains(network, address.ip())) {
+        if self.contains(peer) {
             return true;
         }
-        inner.refused.increment(1);
-        if let Some(number) = inner.log_throttle.count() {
-            let (listener, key) = (inner.listener, inner.key);
+        let Networks { listener, key, log_throttle, .. } = &*self.0;
+        metrics::refused_peers(listener).increment(1);
+        if let Some(number) = log_throttle.count() {
             log!(
                 events::PEER_NOT_ALLOWED,
                 listener,

@@ -12,7 +12,7 @@ tollgate_runtime::declare_events! {
         /// `bounds.max_in_flight_size`, or find the caller that sends large or slow messages.
         pub(crate) NO_ROOM = WARN "no_room" [number, held],
         /// A listener rejected a connection from an address outside its `allow_from`. Action: If
-        /// `peer` is legitimate, add it to `allow_from` and restart.
+        /// `peer` is legitimate, add it to `allow_from`.
         pub(crate) PEER_NOT_ALLOWED = WARN "peer_not_allowed" [listener, number, peer],
         /// Other users can access a file that holds a secret or a TLS key. Action: Run the `chmod`
         /// command in the message.
@@ -20,8 +20,8 @@ tollgate_runtime::declare_events! {
         /// A CRL is past its next update, and stays in use. Action: Replace the file in
         /// `tls.client_crl`; no restart is needed.
         pub(crate) TLS_CRL_OVERDUE = WARN "tls_crl_overdue" [listener, next_update],
-        /// A CA in `tls.client_ca` or `cluster.tls.ca` has expired, and its certificates are still
-        /// accepted. Action: Remove it from that file; no restart is needed.
+        /// A CA in `tls.client_ca` or `cluster.tls.ca` has expired, so its certificates are
+        /// rejected. Action: Renew it, or remove it from that file; no restart is needed.
         pub(crate) TLS_CA_EXPIRED = WARN "tls_ca_expired" [listener, not_after],
         /// The served certificate has expired. Peers that verify it reject it. Action: Replace the
         /// certificate files; no restart is needed.

@@ -3,7 +3,7 @@
 //! File system events, SIGHUP and a poll every 30 seconds trigger a reload. It re-reads everything
 //! off the decision threads and replaces the active configuration atomically, including the
 //! operator roles of certificates. Counts are untouched: a bucket's identity is independent of the
-//! configuration. Listeners, bounds, ledger and telemetry change only with a restart.
+//! configuration. Addresses, bounds, ledger and telemetry change only with a restart.
 
 mod content_hash;
 pub mod events;
@@ -14,6 +14,7 @@ mod restart_required;
 mod schedule;
 mod status;
 mod stranded;
+mod tightened;
 mod warnings;
 mod watch;
 pub mod xds;
@@ -22,7 +23,7 @@ use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tollgate_config::{Config, Domains, ratelimit};
+use tollgate_config::{Config, Domains, Listeners, ratelimit};
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::systemd;
@@ -141,6 +142,13 @@ impl Reload {
     pub fn on_applied(&mut self, callback: impl Fn(&Config) + Send + 'static) {
         if let Some(reload_loop) = &mut self.reload_loop {
             reload_loop.worker.reloader.on_applied = Box::new(callback);
+        }
+    }
+
+    /// Passes this process's listeners of each applied configuration to `callback`.
+    pub fn on_listeners(&mut self, callback: impl Fn(&Listeners) + Send + 'static) {
+        if let Some(reload_loop) = &mut self.reload_loop {
+            reload_loop.worker.reloader.on_listeners = Box::new(callback);
         }
     }
 

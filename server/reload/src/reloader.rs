@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tollgate_config::{
-    Component, Config, Domains, EmptyFile, InspectHost, Issue, Report, included_paths,
+    Component, Config, Domains, EmptyFile, InspectHost, Issue, Listeners, Report, included_paths,
 };
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
@@ -16,9 +16,9 @@ use tollgate_service::snapshot::{FileConfig, Publisher, Update};
 use tollgate_telemetry::metrics;
 
 use super::content_hash::ContentHash;
-use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Source};
+use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Role, Source};
 use super::status::ConfigStatus;
-use super::{restart_required, stranded};
+use super::{restart_required, stranded, tightened};
 use crate::events::{self, log};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
@@ -39,6 +39,10 @@ pub(super) enum ReloadOutcome {
 pub struct Process {
     /// The process's components, which determine the settings that it needs.
     pub components: &'static [Component],
+    /// Its role.
+    pub role: Role,
+    /// Its name in the cluster, if given.
+    pub member: Option<String>,
     /// The warnings about its listeners and environment.
     pub warnings: Vec<String>,
     /// Finds what would keep it from starting again.
@@ -46,6 +50,36 @@ pub struct Process {
 }
 
 impl Process {
+    /// A process that starts with `config`.
+    pub fn new(
+        config: &Config,
+        role: Role,
+        member: Option<&str>,
+        warnings: Vec<String>,
+        inspect_host: InspectHost,
+    ) -> Self {
+        let components = role.components(config, member);
+        Self { components, role, member: member.map(str::to_owned), warnings, inspect_host }
+    }
+
+    /// The listeners that this process would open with `config`.
+    fn listeners(&self, config: &Config) -> Listeners {
+        let shared = config.listeners.clone();
+        match self.role {
+            Role::Agent => config.for_agent().listeners,
+            Role::Edge { .. } => {
+                Listeners { decide: None, decide_socket: None, http: None, ..shared }
+            }
+            Role::Node => {
+                let cluster = config.cluster.as_ref();
+                match cluster.and_then(|it| it.local_member(self.member.as_deref()).ok()) {
+                    Some((_, member)) => member.listeners(&shared),
+                    None => shared,
+                }
+            }
+        }
+    }
+
     /// Refuses a configuration with which this process would not have started.
     fn admit(&self, config: &Config, source: &Source) -> Result<(), Report> {
         let calls_nodes = !self.components.contains(&Component::Authorizer);
@@ -83,6 +117,8 @@ pub(super) struct Reloader {
     waiting: Option<ContentHash>,
     /// Gets each configuration that a reload has applied.
     pub(super) on_applied: Box<dyn Fn(&Config) + Send>,
+    /// Gets this process's listeners in each such configuration.
+    pub(super) on_listeners: Box<dyn Fn(&Listeners) + Send>,
 }
 
 /// The running node's state that a reload needs.
@@ -126,6 +162,7 @@ impl Reloader {
             gate: None,
             waiting: None,
             on_applied: Box::new(|_| {}),
+            on_listeners: Box::new(|_| {}),
         }
     }
 
@@ -185,7 +222,31 @@ impl Reloader {
             return Err(Issue::with_file(&source.to_string(), message).with_help(help).into());
         }
         process.admit(config, source)?;
+        self.refuse_tightened(config)?;
         stranded::refuse(decider, &config.authorization, &source.to_string())
+    }
+
+    /// Refuses a file that takes access away in a way that only a restart applies.
+    fn refuse_tightened(&self, config: &Config) -> Result<(), Report> {
+        let ReloadContext { process, source, config: started, .. } = &self.node;
+        let mut keys = tightened::keys(&process.listeners(started), &process.listeners(config));
+        if process.role == Role::Agent {
+            keys = keys.iter().map(|key| tightened::agent_key(key)).collect();
+        }
+        if tightened::closes_metrics(&started.telemetry, &config.telemetry) {
+            keys.push("telemetry.ratelimit_prometheus.address".to_owned());
+        }
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "a reload cannot apply the change to `{}`, so callers would keep access that this \
+             file takes away",
+            keys.join("`, `")
+        );
+        let help = "restart this process; or undo that change, and close the listener with \
+                    `anonymous` or `allow_from`, which a reload applies";
+        Err(Issue::with_file(&source.to_string(), message).with_help(help).into())
     }
 
     fn wait(&mut self, origin: &Origin) -> ReloadOutcome {
@@ -227,11 +288,11 @@ impl Reloader {
             self.node.publisher.publish(update);
             metrics::set_config_file_hash(config.file_hash);
             self.node.access.replace_roles(&config.listeners.admin_roles);
+            (self.on_listeners)(&self.node.process.listeners(&config));
             (self.on_applied)(&config);
             self.refused = None;
             let mut warnings = self.node.process.log_warnings(&config, &warnings, &[]);
             warnings.extend(self.warn_of_restart(&config));
-            self.keep_listener_warnings(&mut warnings);
             self.node.status.set_warnings(warnings);
             let now = self.node.clock.wall();
             self.node.status.report_published(&self.node.publisher, content.hash(), now);
@@ -271,20 +332,6 @@ impl Reloader {
                 events::CONFIG_RECOVERED,
                 "the configuration files are valid again and match the active configuration"
             );
-        }
-    }
-
-    /// Until a restart, a changed listener is as open as it was at the start.
-    fn keep_listener_warnings(&self, warnings: &mut Vec<String>) {
-        fn listener(key: &str) -> Option<&str> {
-            key.strip_prefix("listeners.")?.split('.').next()
-        }
-        let changed: Vec<_> = self.warned.iter().filter_map(|key| listener(key)).collect();
-        for issue in &self.node.config.deployment_warnings {
-            let is_listed = warnings.iter().any(|line| line.contains(&issue.message));
-            if listener(&issue.path).is_some_and(|name| changed.contains(&name)) && !is_listed {
-                warnings.push(issue.to_line());
-            }
         }
     }
 

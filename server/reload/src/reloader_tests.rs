@@ -48,6 +48,8 @@ impl Fixture {
             config,
             process: Process {
                 components: &[Component::Authorizer],
+                role: Role::Node,
+                member: None,
                 warnings: Vec::new(),
                 inspect_host: |_| Vec::new(),
             },
@@ -161,14 +163,18 @@ fn pending_restart_stays_in_the_status() {
 }
 
 #[test]
-fn open_listener_is_reported_until_restart() {
+fn closing_that_needs_restart_is_rejected() {
     let mut fixture = Fixture::new();
-    let open = "listeners: {grpc: {address: '192.0.2.1:8081'}}";
+    let open = "listeners: {grpc: {address: '192.0.2.1:8081', anonymous: true}}";
     fixture.reloader.node.config = Config::parse("a.yaml", open, "".as_ref()).unwrap();
-    for closed in ["'127.0.0.1:8081'", "'192.0.2.1:8081', allow_from: [10.0.0.0/8]"] {
+    for (closed, is_rejected) in [
+        ("'127.0.0.1:8081'", true),
+        ("off", true),
+        ("'192.0.2.1:8081', allow_from: [10.0.0.0/8]", false),
+    ] {
         fixture.write("tollgate.yaml", &format!("listeners: {{grpc: {{address: {closed}}}}}"));
-        let warnings = &fixture.reload().warnings;
-        assert!(warnings.iter().any(|it| it.contains("192.0.2.1")), "{warnings:?}");
+        assert_eq!(fixture.reload().error.is_some(), is_rejected, "{closed}");
+        assert_eq!(fixture.reloader.warned, [""; 0]);
     }
 }
 
@@ -184,6 +190,8 @@ fn only_valid_reloads_change_roles() {
              tls: {{cert: '{cert}', key: '{key}', client_ca: '{ca}'}}, roles: [{roles}]}}}}"
         )
     };
+    fixture.reloader.node.config =
+        Config::parse("a.yaml", &config_with(""), fixture.dir.path()).unwrap();
     let names = [tollgate_listen::tls::San::parse("ops.test").unwrap()];
     let identity = tollgate_registry::access::PeerIdentity::Names(names.into());
     assert!(!fixture.access.has_role(&identity));
@@ -314,6 +322,8 @@ fn recovers_from_failed_first_load() {
         config,
         process: Process {
             components: &[Component::Authorizer],
+            role: Role::Node,
+            member: None,
             warnings: Vec::new(),
             inspect_host: |_| Vec::new(),
         },

@@ -1,6 +1,7 @@
 //! Detects changes to settings that take effect only after a restart.
 
 use tollgate_config::{Config, Listeners};
+use tollgate_listen::tls::Tls;
 
 /// Pairs each key with whether its field differs.
 macro_rules! differing {
@@ -11,7 +12,9 @@ macro_rules! differing {
 
 /// The restart-only keys that differ between the startup configuration and a new one.
 pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
-    let new = &without_cluster_changes(started, new);
+    let mut new = without_cluster_changes(started, new);
+    undo_access_changes(&started.listeners, &mut new.listeners);
+    let new = &new;
     let values = differing!(
         started, new,
         "node.workers": node.workers,
@@ -26,15 +29,9 @@ pub(super) fn keys(started: &Config, new: &Config) -> Vec<&'static str> {
         "listeners.http.tls": listeners.http_tls,
         "listeners.http.address": listeners.http,
         "listeners.admin.address": listeners.admin,
-        "listeners.grpc.allow_from": listeners.decide_allow_from,
-        "listeners.grpc.anonymous": listeners.decide_anonymous,
-        "listeners.http.anonymous": listeners.http_anonymous,
         "listeners.grpc.lease_from": listeners.lease_from,
-        "listeners.http.allow_from": listeners.http_allow_from,
         "listeners.http.forward_auth.certificate_header": listeners.certificate_header,
-        "listeners.admin.allow_from": listeners.admin_allow_from,
         "listeners.admin.hosts": listeners.admin_hosts,
-        "listeners.edge.allow_from": listeners.edge_listener.allow_from,
         "listeners.edge.address": listeners.edge,
         "listeners.edge.tls": listeners.edge_listener.tls,
         "listeners.edge.proxy_protocol": listeners.edge_listener.proxy_protocol,
@@ -115,7 +112,7 @@ fn cluster_values(started: &Config, new: &Config) -> impl Iterator<Item = (&'sta
 fn sections(started: &Config, new: &Config) -> [(&'static str, bool); 7] {
     [
         ("node", started.node != new.node),
-        ("listeners", differ(&started.listeners, &new.listeners)),
+        ("listeners", started.listeners != new.listeners),
         ("bounds", started.bounds != new.bounds),
         ("counter_store", started.ledger != new.ledger),
         ("cluster", started.cluster != new.cluster),
@@ -124,9 +121,32 @@ fn sections(started: &Config, new: &Config) -> [(&'static str, bool); 7] {
     ]
 }
 
-/// Whether anything differs but the roles of certificates, which a reload replaces.
-fn differ(old: &Listeners, new: &Listeners) -> bool {
-    *old != Listeners { admin_roles: old.admin_roles.clone(), ..new.clone() }
+/// Restores the settings of the listeners that a reload applies.
+fn undo_access_changes(started: &Listeners, new: &mut Listeners) {
+    new.decide_anonymous = started.decide_anonymous;
+    new.decide_allow_from.clone_from(&started.decide_allow_from);
+    undo_tls_changes(started.decide_tls.as_ref(), new.decide_tls.as_mut());
+    new.http_anonymous = started.http_anonymous;
+    new.http_allow_from.clone_from(&started.http_allow_from);
+    undo_tls_changes(started.http_tls.as_ref(), new.http_tls.as_mut());
+    new.admin_roles.clone_from(&started.admin_roles);
+    new.admin_allow_from.clone_from(&started.admin_allow_from);
+    undo_tls_changes(started.admin_tls.as_ref(), new.admin_tls.as_mut());
+    let others = new.edge_others.iter_mut().map(|(_, edge)| edge);
+    let edges = std::iter::once(&mut new.edge_listener).chain(others);
+    for (edge, (_, started)) in edges.zip(started.edges()) {
+        edge.allow_from.clone_from(&started.allow_from);
+        undo_tls_changes(started.tls.as_ref(), edge.tls.as_mut());
+    }
+}
+
+/// A reload applies everything but turning TLS or ACME on or off.
+fn undo_tls_changes(started: Option<&Tls>, new: Option<&mut Tls>) {
+    if let (Some(started), Some(new)) = (started, new)
+        && started.managed == new.managed
+    {
+        new.clone_from(started);
+    }
 }
 
 #[cfg(test)]
@@ -144,7 +164,7 @@ mod tests {
         let started = config("node: {workers: 1}");
         let new = config(
             "node: {workers: 2}
-listeners: {http: {address: '127.0.0.1:9'}, grpc: {allow_from: [10.0.0.0/8]}}
+listeners: {http: {address: '127.0.0.1:9'}, grpc: {address: '127.0.0.1:8081', anonymous: false}}
 bounds: {max_entries: 3}
 counter_store: {max_counters: 1000}
 telemetry: {log_format: json}",
@@ -152,7 +172,6 @@ telemetry: {log_format: json}",
         let expected = [
             "node.workers",
             "listeners.http.address",
-            "listeners.grpc.allow_from",
             "bounds.max_entries",
             "counter_store.max_counters",
             "telemetry.log_format",

@@ -4,50 +4,21 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use tollgate_admin::{Api, SocketServer};
-use tollgate_config::Config;
-use tollgate_listen::allow_from::AllowFrom;
+use tollgate_config::Listeners;
 use tollgate_runtime::cores::{Acceptor, Cores};
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::Listener;
 use tollgate_service::decision_api::DecisionApi;
 use tollgate_telemetry::metrics;
 
+use super::listener_access::ListenerAccess;
 use super::listeners::{AdminCores, CallerCores};
 use super::telemetry;
-
-/// The peers that each listener accepts.
-#[derive(Clone)]
-pub(super) struct AllowLists {
-    decide: AllowFrom,
-    http: AllowFrom,
-    admin: AllowFrom,
-    /// One per address. With the PROXY protocol these are the proxies; the edge checks their
-    /// clients.
-    edge: Vec<AllowFrom>,
-}
-
-impl AllowLists {
-    pub(super) fn new(config: &Config) -> Self {
-        let at = &config.listeners;
-        let edge = tollgate_edge_host::LISTENER_NAMES.into_iter().zip(at.edges()).map(
-            |(name, (_, entrance))| match &entrance.proxy_protocol {
-                Some(proxies) => AllowFrom::proxies(name, proxies),
-                None => AllowFrom::new(name, &entrance.allow_from),
-            },
-        );
-        Self {
-            decide: AllowFrom::new("decide", &at.decide_allow_from),
-            http: AllowFrom::new("http", &at.http_allow_from),
-            admin: AllowFrom::new("admin", &at.admin_allow_from),
-            edge: edge.collect(),
-        }
-    }
-}
 
 /// The acceptors of all listeners.
 #[derive(Clone)]
 pub(super) struct Acceptors {
-    allowed: AllowLists,
+    access: ListenerAccess,
     decide: Option<Arc<Acceptor>>,
     http: Option<Arc<Acceptor>>,
     admin: Arc<Acceptor>,
@@ -66,10 +37,10 @@ impl Acceptors {
         page: Option<Arc<Acceptor>>,
         api: Arc<Api>,
         decision_api: DecisionApi,
-        allowed: AllowLists,
+        access: ListenerAccess,
     ) -> Self {
         Self {
-            allowed,
+            access,
             page,
             decide: callers.decide.as_ref().map(Cores::acceptor),
             http: callers.http.as_ref().map(Cores::acceptor),
@@ -79,6 +50,26 @@ impl Acceptors {
             api,
             decision_api,
         }
+    }
+
+    /// Applies the access rules of reloaded `listeners`. The reload has checked that they have
+    /// every address that is bound.
+    pub(super) fn apply_access(&self, listeners: &Listeners) {
+        let access = &self.access;
+        if let Some(acceptor) = &self.decide {
+            let tls = listeners.decide_tls.as_ref();
+            access.decide.apply(acceptor, &listeners.decide_allow_from, tls);
+        }
+        if let Some(acceptor) = &self.http {
+            access.http.apply(acceptor, &listeners.http_allow_from, listeners.http_tls.as_ref());
+        }
+        access.admin.apply(&self.admin, &listeners.admin_allow_from, listeners.admin_tls.as_ref());
+        for ((own, acceptor), (_, edge)) in
+            access.edge.iter().zip(&self.edge).zip(listeners.edges())
+        {
+            own.apply(acceptor, &edge.allow_from, edge.tls.as_ref());
+        }
+        access.set_anonymous(listeners);
     }
 
     /// Open connections on the decide, http and edge listeners.
@@ -96,8 +87,8 @@ impl Acceptors {
         draining: DrainSignal,
     ) -> anyhow::Result<()> {
         let acceptors = self.decide.iter().chain(&self.http).chain(&self.edge);
-        let AllowLists { decide: decide_allow, http: http_allow, edge: edge_allow, .. } =
-            &self.allowed;
+        let ListenerAccess { decide: decide_allow, http: http_allow, edge: edge_allow, .. } =
+            &self.access;
         let decide = decide.map(|listener| (listener, decide_allow));
         let http = http.map(|listener| (listener, http_allow));
         let listeners = decide.into_iter().chain(http).chain(edge.into_iter().zip(edge_allow));
@@ -114,7 +105,7 @@ impl Acceptors {
         listener: Listener,
         draining: DrainSignal,
     ) -> std::io::Result<()> {
-        let allowed = &self.allowed.admin;
+        let allowed = &self.access.admin;
         self.admin.accept_from(listener, draining, |peer| allowed.allows(peer)).await
     }
 

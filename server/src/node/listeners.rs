@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_admin::listener::{Admin, AdminConnections};
 use tollgate_admin::{Api, ClusterAdmin, SocketServer};
@@ -13,7 +12,7 @@ use tollgate_config::Config;
 use tollgate_edge_host::{DecidedBy, HolderThread};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
-use tollgate_listen::tls::{CertReloader, ManagedCert, Protocol, Tls, TlsAcceptor};
+use tollgate_listen::tls::{CertReloader, ManagedCert};
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_reload::ConfigStatus;
@@ -27,8 +26,9 @@ use tollgate_service::grpc::{ExtProc, Health};
 use tollgate_service::http::{Http1Bounds, HttpServer};
 use tollgate_telemetry::metrics;
 
-use super::acceptors::{Acceptors, AllowLists};
+use super::acceptors::Acceptors;
 use super::fd_limits::FdShares;
+use super::listener_access::ListenerAccess;
 use super::services::{DecideServices, decide, decide_http, decision_api};
 use super::sockets::Addresses;
 use super::telemetry;
@@ -108,20 +108,10 @@ impl Listeners {
         socket: Option<AdminSocket>,
     ) -> anyhow::Result<Self> {
         let (shares, budget, at) = (parts.shares, parts.budget, &config.listeners);
-        let (body_bytes_max, managed) = (config.bounds.message_bytes_max, parts.managed.clone());
-        let (clock, mut renewals) = (Arc::clone(parts.decider.clock()), Vec::new());
-        let mut acceptor = |name, tls: &Option<Tls>, protocol| -> anyhow::Result<TlsAcceptor> {
-            let Some(tls) = tls else { return Ok(TlsAcceptor::plaintext()) };
-            let tls = Tls { managed: tls.managed.as_ref().map(|_| managed.clone()), ..tls.clone() };
-            let result = TlsAcceptor::tls(name, &tls, protocol, budget, Arc::clone(&clock));
-            let key = if name == "decide" { "grpc" } else { name };
-            let (acceptor, renewal) = result.with_context(|| format!("listeners.{key}.tls"))?;
-            renewals.push(renewal);
-            Ok(acceptor)
-        };
-        let decide_tls = acceptor("decide", &at.decide_tls, Protocol::H2)?;
-        let edges =
-            edges(config, &addresses.edge, |name, tls| acceptor(name, tls, Protocol::Either))?;
+        let body_bytes_max = config.bounds.message_bytes_max;
+        let (rules, renewals) =
+            ListenerAccess::new(config, &parts.managed, budget, parts.decider.clock())?;
+        let edges = edges(config, &addresses.edge, &rules);
         let holds = HolderThread::start(&parts.decider, parts.decided_by.clone())?;
         parts.decider.slot_queue().end_with(parts.callers.clone(), config.node.drain_timeout);
         let edge = start_edge(config, &edges, &parts, &holds)?;
@@ -131,7 +121,7 @@ impl Listeners {
         let ListenerDeps { decider, health, metrics, state, access, registry, .. } = parts;
         let ListenerDeps { page, callers, operators, admin_socket, host, .. } = parts;
         let http_api = decision_api.for_listener(at.http_access());
-        let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry));
+        let handler = decide_http(config, &decider, http_api, state, Arc::clone(&registry), &rules);
         let (api_copy, holder) = (decision_api.clone(), Arc::clone(&holds.holder));
         let secret = super::services::secret_tls(config)?;
         let services = DecideServices {
@@ -143,18 +133,18 @@ impl Listeners {
             holder,
             secret,
         };
-        let decide = decide(config, &decider, services, decide_tls, callers.clone());
+        let decide = decide(config, &decider, services, &rules, callers.clone());
         let bounds = Http1Bounds { body_bytes_max, ..Http1Bounds::default() };
         let http = HttpServer {
             handler,
             bounds: bounds.for_forward_auth(),
             budget,
-            acceptor: acceptor("http", &at.http_tls, Protocol::Http1)?,
+            acceptor: rules.http.tls.clone(),
             draining: callers,
         };
         let handler =
             Admin { api: Arc::clone(&api), metrics, access, hosts: at.admin_hosts.clone().into() };
-        let acceptor = acceptor("admin", &at.admin_tls, Protocol::Either)?;
+        let acceptor = rules.admin.tls.clone();
         let admin =
             AdminConnections { handler, http1: bounds, budget, acceptor, draining: operators };
         let page_address = page.as_ref().map(|(address, _)| *address);
@@ -172,14 +162,8 @@ impl Listeners {
         let admin = Cores::start(admin_options(shares), move |_| admin.clone().boxed())?;
         let operators = AdminCores { admin, socket: socket.transpose()? };
         let page = page.map(|(_, acceptor)| acceptor);
-        let acceptors = Acceptors::new(
-            &callers,
-            &operators,
-            page,
-            Arc::clone(&api),
-            decision_api,
-            AllowLists::new(config),
-        );
+        let acceptors =
+            Acceptors::new(&callers, &operators, page, Arc::clone(&api), decision_api, rules);
         Ok(Self { callers, operators, acceptors, api, renewals })
     }
 }
@@ -260,24 +244,23 @@ fn register(
     }
 }
 
-/// The edge's addresses, each with its own TLS acceptor.
+/// The edge's addresses, each with its own access rules.
 fn edges(
     config: &Config,
     addresses: &[SocketAddr],
-    mut acceptor: impl FnMut(&'static str, &Option<Tls>) -> anyhow::Result<TlsAcceptor>,
-) -> anyhow::Result<Vec<tollgate_edge_host::EdgeListener>> {
+    access: &ListenerAccess,
+) -> Vec<tollgate_edge_host::EdgeListener> {
     let mut edges = Vec::new();
-    let all =
-        addresses.iter().zip(tollgate_edge_host::LISTENER_NAMES).zip(config.listeners.edges());
-    for ((address, name), (_, entrance)) in all {
-        let acceptor = acceptor(name, &entrance.tls)?;
+    let all = addresses.iter().zip(&access.edge).zip(config.listeners.edges());
+    for ((address, own), (_, entrance)) in all {
         edges.push(tollgate_edge_host::EdgeListener {
             address: *address,
-            tls: acceptor,
+            tls: own.tls.clone(),
+            allow_from: own.allow_from.clone(),
             config: entrance.clone(),
         });
     }
-    Ok(edges)
+    edges
 }
 
 /// Starts the edge's cores, if it has an address.

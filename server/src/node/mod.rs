@@ -9,6 +9,7 @@ mod disk_space;
 mod early_exit;
 mod fd_limits;
 mod hot_restart;
+mod listener_access;
 mod listeners;
 mod restore;
 mod rollouts;
@@ -99,7 +100,7 @@ fn start_and_serve(
     let mut warnings = startup_warnings::log(&config, &origin, role, &greeting);
     let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
     let inspect_host = crate::preflight::inspect_paths_and_addresses;
-    let process = Process { components: role.components(&file, member), warnings, inspect_host };
+    let process = Process::new(&file, role, member, warnings, inspect_host);
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()) as Arc<dyn Clock>);
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
     let mut inherited = inherit_sockets(&config, role)?;

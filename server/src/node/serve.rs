@@ -86,7 +86,7 @@ pub(super) async fn serve(
     sockets: Sockets,
     decider: Arc<Decider>,
     metrics: PrometheusHandle,
-    reload: Reload,
+    mut reload: Reload,
 ) -> anyhow::Result<bool> {
     let (costs, sender) = backlog_parts(config, &start, &sockets, &decider);
     // Before reporting ready, so that an early signal is not lost.
@@ -121,6 +121,8 @@ pub(super) async fn serve(
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
+    let reloaded = acceptors.clone();
+    reload.on_listeners(move |listeners| reloaded.apply_access(listeners));
     start.peer_certificate.into_iter().for_each(|it| api.listeners().set_peer_certificate(it));
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.first_poll());

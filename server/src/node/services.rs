@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tollgate_config::{Cluster, Config};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
-use tollgate_listen::tls::{SecretTls, TlsAcceptor};
+use tollgate_listen::tls::SecretTls;
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::cores::BoxServe;
@@ -21,6 +21,8 @@ use tollgate_service::grpc::{
 use tollgate_service::holds::Holder;
 use tollgate_service::http::{DecideHttp, DecisionApiHttp};
 use tollgate_telemetry::activity::Api;
+
+use super::listener_access::ListenerAccess;
 
 /// The adapter of the decide listener.
 pub(super) fn decision_api(
@@ -40,12 +42,13 @@ pub(super) fn decide_http(
     decision_api: DecisionApi,
     state: HealthState,
     registry: Arc<Registry>,
+    access: &ListenerAccess,
 ) -> DecideHttp {
     let (statistics, clock) = (decider.statistics(), decider.clock());
     let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
     let authorize =
         AuthzService::new(Arc::clone(decider), Api::ForwardAuth).with_registry(registry);
-    let gate = (!config.listeners.http_anonymous).then(|| decision_api.gate(Arc::default()));
+    let gate = decision_api.gate(access.http_anonymous.clone(), Arc::default());
     DecideHttp {
         gate,
         rate_limit: RateLimit::beside(&decision_api, Api::Json),
@@ -89,7 +92,7 @@ pub(super) fn decide(
     config: &Config,
     decider: &Arc<Decider>,
     DecideServices { health, decision_api, edges, budget, registry, holder, secret }: DecideServices,
-    acceptor: TlsAcceptor,
+    access: &ListenerAccess,
     draining: DrainSignal,
 ) -> impl Fn(usize) -> BoxServe + Send + Sync + 'static {
     let (age, body_bytes_max) = (config.listeners.decide_age, config.bounds.message_bytes_max);
@@ -101,8 +104,8 @@ pub(super) fn decide(
         LeaseService::new(decision_api.clone(), config.listeners.lease_from.clone().into());
     let secrets = config.cluster.iter().flat_map(Cluster::secrets);
     let edge_tokens = secrets.filter_map(|secret| edge_control::edge_token(secret.as_bytes()));
-    let gate =
-        (!config.listeners.decide_anonymous).then(|| decision_api.gate(edge_tokens.collect()));
+    let gate = Some(decision_api.gate(access.decide_anonymous.clone(), edge_tokens.collect()));
+    let acceptor = access.decide.tls.clone();
     let authorize_api = AuthorizeApi::beside(&decision_api, Arc::clone(&registry));
     let processor = ExtProc::new(decider, Arc::clone(&registry), holder, config.node.drain_timeout);
     let services = Services {

@@ -30,8 +30,10 @@ pub(super) fn log(
         let is_by_file = origin.may_authorize();
         warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
         warnings.extend(log_lost_counters(config, is_by_file));
-        let remedy = if is_by_file { Remedy::File } else { Remedy::Environment };
-        warnings.extend(log_node_listeners(config, remedy));
+        if !is_by_file {
+            warnings.extend(log_open_listeners(config, Remedy::Environment));
+        }
+        warnings.extend(log_node_listeners(config));
     } else if matches!(greeting, Greeting::Banner(_)) {
         warnings.extend(log_open_listeners(config, Remedy::Demo));
     }
@@ -49,9 +51,8 @@ fn log_open_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
     warnings
 }
 
-fn log_node_listeners(config: &Config, remedy: Remedy) -> Vec<String> {
+fn log_node_listeners(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
-    warnings.extend(log_open_listeners(config, remedy));
     if config.listeners.serves_nobody() {
         log!(events::SERVES_NOBODY, "{}", tollgate_config::SERVES_NOBODY);
         warnings.push(tollgate_config::SERVES_NOBODY.to_owned());

@@ -33,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 async fn start(more: &str) -> anyhow::Result<(Tollgate, String)> {
     let node = Tollgate::builder()
         .http("forward_auth: {proxies: [127.0.0.1]}")
-        .edge("trusted_proxies: [127.0.0.1]")
+        .edge("trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for")
         .sections(&format!("{SECTIONS}{more}"));
     let node = node.start().await?;
     let mut command = node.command_line()?;

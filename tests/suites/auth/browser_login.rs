@@ -33,7 +33,9 @@ async fn oauth2_proxy_logs_a_browser_in() -> anyhow::Result<()> {
     ];
     let config = doc_example("auth: browsers", &changes)?;
     let sections = &config[config.find("providers:").unwrap_or(0)..];
-    let node = Tollgate::builder().edge("trusted_proxies: [127.0.0.1]").sections(sections);
+    let node = Tollgate::builder()
+        .edge("trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for")
+        .sections(sections);
     let node = node.start().await?;
     let (edge, listen) = (node.edge_addr()?.to_string(), address.to_string());
     let changes = [

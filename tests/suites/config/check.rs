@@ -132,16 +132,18 @@ async fn check_env_predicts_whether_limits_apply() -> anyhow::Result<()> {
 #[tokio::test]
 async fn reload_reports_what_check_reports() -> anyhow::Result<()> {
     let node = Tollgate::builder().start().await?;
-    // These apply only after a restart, so nothing is bound.
-    node.replace_config(
-        "listeners: {admin: {address: ':1'}, http: {address: ':2'}, grpc: {socket: missing/a}}
-agent: {socket: b}",
-    )?;
+    // These apply only after a restart, so nothing is opened.
+    let port = node.admin_addr().port();
+    let text = fs::read_to_string(node.config_file())?.replace(
+        &format!("\"{}\"", node.admin_addr()),
+        &format!("':{port}', tokens_file: missing/a"),
+    );
+    node.replace_config(&(text + "agent: {socket: b}"))?;
     node.wait_events("config_loaded", 2).await?;
     let checked = node.run_json(&["check", &node.config_file().to_string_lossy()])?;
     let notes: Vec<serde_json::Value> =
         serde_json::from_value(checked["files"][0]["notes"].clone())?;
-    ensure!(notes.len() >= 4, "{checked}");
+    ensure!(notes.len() >= 3, "{checked}");
     let status = node.run_json(&["status"])?["config"]["warnings"].to_string();
     let log = serde_json::to_string(&node.log())?;
     for message in notes.iter().filter_map(|note| note["message"].as_str()) {

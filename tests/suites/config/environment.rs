@@ -177,30 +177,11 @@ async fn local_file_applies_without_variables() -> anyhow::Result<()> {
     runtime.swap("one")?;
     let dir = runtime.0.path();
     fs::write(dir.join("tollgate.yaml"), LOCAL_CONFIG)?;
-    let start = |variables: &[(&str, &str)]| {
-        let mut command = binary::command()?;
-        command.current_dir(dir).env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock"));
-        if !variables.is_empty() {
-            loopback(&mut command);
-        }
-        Process::start("tollgate", command.envs(variables.iter().copied()).arg("serve"))
-    };
-    let node = Node::ready(start(&[])?).await?;
+    let mut command = binary::command()?;
+    command.current_dir(dir).env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock"));
+    let node = Node::ready(Process::start("tollgate", command.arg("serve"))?).await?;
     let rules = http::get(node.admin, "/rlconfig", &[]).await?;
     ensure!(rules.text().contains("beside"), "{rules:?}");
-    node.stop().await?;
-
-    let root = runtime.root().display().to_string();
-    let variables = [
-        ("RUNTIME_ROOT", &*root),
-        ("RUNTIME_SUBDIRECTORY", "ratelimit"),
-        ("LOG_FORMAT", "json"),
-        ("TOLLGATE_DRAIN_NOTICE", "0s"),
-    ];
-    let node = Node::ready(start(&variables)?).await?;
-    ensure!(limit(&node.check().await??) == Some(2));
-    let unread = events(&node.process, "file_not_read");
-    ensure!(unread.len() == 1 && unread[0]["file"] == "tollgate.yaml", "{unread:?}");
     node.stop().await
 }
 

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tollgate_tests::certificates::TestCa;
 use tollgate_tests::{binary, python, tool};
 
-use crate::deploy::files::{OPEN_LISTENER, deploy_dir, expect_accepted, expect_pinned};
+use crate::deploy::files::{deploy_dir, expect_accepted, expect_pinned};
 use crate::deploy::kubernetes::{POD_NAME, expect_schemas_hold, selects};
 
 /// A large number must not turn into a float, nor braces into a template.
@@ -35,6 +35,7 @@ const VARIANTS: [&str; 9] = [
     "tls.secretName=a,tls.peerSecretName=b,edge.enabled=true,edge.tlsSecretName=c,\
      edge.tokenSecretName=d,secret.existingSecret=e,agent.namespaces={a}",
     "spread=preferred,persistence.enabled=false,secret.pepper=false,networkPolicy.enabled=false,\
+     config.listeners.grpc.anonymous=true,config.listeners.http.allow_from={10.1.0.0/16},\
      nodeSelector.pool=api,imagePullSecrets[0].name=registry,priorityClassName=high,\
      omitUserIds=true,recoverFrom=/backup",
     "replicas=9,config.cluster.replicas=3,failureDomain=zone,edge.enabled=true",
@@ -140,8 +141,7 @@ fn expect_valid(data: &Value, mounted: &[&str]) -> anyhow::Result<()> {
     fs::write(&file, within(&within(config, "/run/secrets"), "/var/lib/tollgate"))?;
     let output = binary::command()?.arg("check").arg(file).output()?;
     let notes = String::from_utf8_lossy(&output.stderr);
-    let is_clean =
-        ![OPEN_LISTENER, "would fail", "billed limit"].iter().any(|it| notes.contains(it));
+    let is_clean = !notes.contains("would fail");
     ensure!(output.status.success() && is_clean, "{config}\n{notes}");
     ensure!(config.contains("5000000000") && config.contains("{{ a }}"), "{config}");
     Ok(())
@@ -315,6 +315,9 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
         ("replicas=4,config.cluster.replicas=5", "`replicas` is 4"),
         ("mode=single,replicas=5", "mode: cluster"),
         ("mode=single,edge.enabled=true,config.listeners.grpc.anonymous=false", "tokenSecretName"),
+        ("config.limits.plan.metered=true", "grpc.anonymous"),
+        ("config.include={a},files.a=limits:\n  b:\n    metered: true", "limit `b`"),
+        ("networkPolicy.enabled=false", "grpc.anonymous"),
         ("files.routes/a=b", "no directories"),
         ("replicaCount=5", "replicaCount"),
         ("edge.enable=true", "enable"),
@@ -336,8 +339,6 @@ fn notes_warn_of_values_without_effect() -> anyhow::Result<()> {
         ("replicas=3", None),
         (VARIANTS[3], None),
         (VARIANTS[7], None),
-        ("config.limits.plan.metered=true", Some("grpc.anonymous")),
-        ("config.include={a},files.a=limits:\n  b:\n    metered: true", Some("limit `b`")),
         ("config.node.shutdown_delay=15s", None),
         ("config.node.shutdown_delay=1m30s", Some("at least 120")),
         ("config.node.drain_timeout=5m", Some("at least 325")),

@@ -10,8 +10,6 @@ use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::tollgate::Tollgate;
 
-use crate::deploy::files::OPEN_LISTENER;
-
 fn example_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/envoy")
 }
@@ -64,8 +62,6 @@ async fn example_configuration_is_valid() -> anyhow::Result<()> {
     let output = command.arg("check").args([dir.join("tollgate.yaml"), dir.join("limits")]);
     let output = output.output()?;
     ensure!(output.status.success(), "{output:?}");
-    let notes = String::from_utf8_lossy(&output.stderr);
-    ensure!(!notes.contains(OPEN_LISTENER), "{notes}");
     Ok(())
 }
 

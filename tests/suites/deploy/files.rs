@@ -26,9 +26,6 @@ const INSTALLED: &str = "/usr/bin/tollgate";
 /// statistics, and time for others to take over.
 pub(crate) const SHUTDOWN_SECONDS: u64 = 25;
 
-/// The end of the key path that the warning about an open listener recommends.
-pub(crate) const OPEN_LISTENER: &str = ".allow_from";
-
 /// The text of a file of `deploy/`.
 pub(crate) fn text(path: &str) -> anyhow::Result<String> {
     fs::read_to_string(deploy_dir().join(path)).with_context(|| path.to_owned())
@@ -79,9 +76,6 @@ pub(crate) fn expect_valid_config(config: &str, secrets: &str) -> anyhow::Result
     fs::write(&file, &text)?;
     let output = binary::command()?.arg("check").arg(file).output()?;
     ensure!(output.status.success(), "{text}\n{output:?}");
-    // Used unchanged, it must not expose clients' quotas.
-    let notes = String::from_utf8_lossy(&output.stderr);
-    ensure!(!notes.contains(OPEN_LISTENER), "{text}\n{notes}");
     Ok(())
 }
 
@@ -125,18 +119,6 @@ impl Image {
         ensure!(command.remove(0) == INSTALLED, "{command:?}");
         Ok(command)
     }
-}
-
-/// Other tests rely on this text to check for the warning's absence.
-#[test]
-fn check_warns_of_open_listeners() -> anyhow::Result<()> {
-    let dir = tempfile::tempdir()?;
-    let file = dir.path().join("tollgate.yaml");
-    fs::write(&file, "listeners: {grpc: {address: \"0.0.0.0:8081\"}}\n")?;
-    let output = binary::command()?.arg("check").arg(file).output()?;
-    let notes = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success() && notes.contains(OPEN_LISTENER), "{output:?}");
-    Ok(())
 }
 
 #[test]

@@ -45,18 +45,17 @@ fn invalid_arguments_write_nothing() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn missing_or_ignored_file_is_reported() -> anyhow::Result<()> {
+async fn missing_or_ambiguous_file_is_refused() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let output = shell(dir.path(), "tollgate serve --config tollgate.yaml")?.output()?;
     ensure!(output.status.code() == Some(3), "{output:?}");
     ensure!(String::from_utf8(output.stderr)?.contains("tollgate init"));
 
     run(dir.path(), "tollgate init api").await?;
-    let mut serve = shell(dir.path(), "exec tollgate serve")?;
-    serve.envs([("LOG_LEVEL", "error"), ("LOG_FORMAT", "json"), ("USE_STATSD", "false")]);
-    startup::loopback(serve.env("RUNTIME_ROOT", dir.path()));
-    let node = Process::start("tollgate", &mut serve)?;
-    wait_for(&node, "file_not_read").await
+    let output = shell(dir.path(), "exec tollgate serve")?.env("LOG_LEVEL", "debug").output()?;
+    ensure!(output.status.code() == Some(3), "{output:?}");
+    ensure!(String::from_utf8(output.stderr)?.contains("--config tollgate.yaml"));
+    Ok(())
 }
 
 async fn follow(arguments: &str) -> anyhow::Result<()> {

@@ -230,15 +230,10 @@ fn named_ports_match_node_listeners() -> anyhow::Result<()> {
     let Some(python) = python::or_skip(name, "yaml") else { return Ok(()) };
     let manifests = Manifests::read(&python)?;
     let ports = manifests.ports()?;
-    // What the configuration leaves out is as the example has it, which is tested to be the
-    // default.
-    let example = deploy_dir().join("../docs/reference/config.example.yaml");
-    let defaults = python::yaml(&python, &example)?.remove(0);
     for (name, port) in ports.iter().filter(|(name, _)| *name != "peer") {
         // The port is named after the listener's label in logs and metrics.
         let key = if name == "decide" { "grpc" } else { name };
-        let own = &manifests.config["listeners"][key]["address"];
-        let address = own.as_str().or(defaults["listeners"][key]["address"].as_str());
+        let address = manifests.config["listeners"][key]["address"].as_str();
         let address = address.with_context(|| format!("no listener {name}"))?;
         // Loopback is nothing that a kubelet, Prometheus or a caller could reach.
         ensure!(address == format!("[::]:{port}"), "{name} listens at {address}");

@@ -37,8 +37,10 @@ impl Fixture {
             {address: \"127.0.0.1:0\", proxy_protocol: true, trusted_proxies: [127.0.0.1]}, \
             {address: \"127.0.0.1:0\", tls: {cert: partners.crt, key: partners.key, client_ca: ca.crt, \
              client_auth: require}}";
-        let keys =
-            format!("tls: {{cert: edge.crt, key: edge.key}}, additional_addresses: [{others}]");
+        let keys = format!(
+            "tls: {{cert: edge.crt, key: edge.key}}, additional_addresses: [{others}], \
+             client_address_from: x_forwarded_for"
+        );
         let node = Tollgate::builder().edge(&keys).sections(&format!(
             "upstreams: {{there: {{endpoints: [\"{}\"]}}}}
 routes:

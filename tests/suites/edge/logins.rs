@@ -189,7 +189,9 @@ async fn no_kind_of_request_shares_logins() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn handshake_belongs_to_one_caller() -> anyhow::Result<()> {
-    let mut fixture = Fixture::start("trusted_proxies: [127.0.0.1]", "").await?;
+    let mut fixture =
+        Fixture::start("trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for", "")
+            .await?;
     let [ann, bob] = ["192.0.2.1", "192.0.2.2"].map(|address| ("x-forwarded-for", address));
     for is_http2 in [false, true] {
         let mut proxy = fixture.connect(is_http2).await?;

@@ -131,7 +131,8 @@ async fn revocation_reaches_open_streams() -> anyhow::Result<()> {
 async fn certificate_replaces_the_token() -> anyhow::Result<()> {
     let ca = TestCa::new()?;
     let (server, client) = (ca.issue("localhost")?, ca.issue("proxy")?);
-    let node = closed(LIMITS, ", tls: {cert: cert, key: key, client_ca: ca}");
+    let tls = "tls: {cert: cert, key: key, client_ca: ca}";
+    let node = Tollgate::builder().sections(LIMITS).decide(tls).http(tls);
     let node = node.file("cert", &server.cert).file("key", &server.key).file("ca", &ca.pem());
     let node = node.start().await?;
     let message = rls::request("any", &[("a", "b")]).encode_to_vec();

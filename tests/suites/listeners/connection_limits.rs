@@ -35,7 +35,7 @@ const ROUTES: &str =
     "routes: [{id: all, match: {path: /*}, auth: none, direct_response: {body: here}}]";
 
 /// Sends a request on a kept-alive connection; fails without a response.
-async fn send_head(stream: &mut TcpStream, path: &str) -> anyhow::Result<()> {
+pub(super) async fn send_head(stream: &mut TcpStream, path: &str) -> anyhow::Result<()> {
     let exchange = async {
         stream.write_all(format!("HEAD {path} HTTP/1.1\r\nhost: x\r\n\r\n").as_bytes()).await?;
         let mut response = Vec::new();
@@ -159,7 +159,10 @@ fn with_allow_from(node: Builder) -> Builder {
     let allow_from = "allow_from: [127.0.0.1]";
     let behind_a_proxy = "{address: \"127.0.0.1:0\", proxy_protocol: true, \
                           trusted_proxies: [127.0.0.1], allow_from: [192.0.2.0/24]}";
-    let edge = format!("{allow_from}, additional_addresses: [{behind_a_proxy}]");
+    let edge = format!(
+        "{allow_from}, additional_addresses: [{behind_a_proxy}], \
+         client_address_from: x_forwarded_for"
+    );
     node.decide(allow_from).http(allow_from).admin(allow_from).edge(&edge)
 }
 
@@ -194,11 +197,11 @@ async fn only_allowed_networks_reach_a_listener() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn disabled_listeners_are_not_opened() -> anyhow::Result<()> {
+async fn edge_opens_no_decision_listener() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("tollgate.yaml");
-    let listeners = "listeners: {grpc: {address: off}, http: {address: \"off\"}, \
-                     edge: {address: \"127.0.0.1:0\"}, admin: {address: \"127.0.0.1:0\"}}\n\
+    let listeners = "listeners: {edge: {address: \"127.0.0.1:0\"}, \
+                     admin: {address: \"127.0.0.1:0\"}}\n\
                      node: {workers: 1}\ntelemetry: {log_format: json}\n";
     fs::write(&file, format!("{listeners}{ROUTES}\n"))?;
     let mut command = binary::command()?;

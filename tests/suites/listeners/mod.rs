@@ -11,5 +11,7 @@ mod hostile_input;
 pub(crate) mod http2_floods;
 mod in_flight_budget;
 mod noisy_neighbours;
+mod tightening;
 mod tls;
 mod tls_floods;
+mod web_pages;

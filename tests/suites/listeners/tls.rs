@@ -160,7 +160,7 @@ async fn missing_optional_certificate_is_counted() -> anyhow::Result<()> {
     let Some(fixture) = Fixture::new(name)? else { return Ok(()) };
     fixture.mount("1")?;
     let keys = format!(", client_ca: {}", fixture.path("ca.pem").display());
-    let node = fixture.node(&keys).start().await?;
+    let node = fixture.node(&keys).decide("anonymous: true").start().await?;
     let upstream = Upstream::start().await?;
     let bootstrap = || Bootstrap::new(node.decide_addr(), upstream.address(), "edge");
     let own = fixture.pair(&fixture.authority, "envoy.infra")?;

@@ -76,7 +76,10 @@ pub(super) fn pages() -> anyhow::Result<Vec<Page>> {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
             let (file, name) = (entry.path(), entry.file_name());
-            let is_source = name != "target" && !name.as_encoded_bytes().starts_with(b".");
+            // The commands in the pages of installed packages are not ours to run.
+            let is_source = name != "target"
+                && name != "node_modules"
+                && !name.as_encoded_bytes().starts_with(b".");
             if entry.file_type()?.is_dir() && is_source {
                 directories.push(file);
             } else if file.extension().is_some_and(|extension| extension == "md") {

@@ -38,7 +38,8 @@ const MARKER: &str = "# scenarios\n";
 
 const PERMISSIONS: &str =
     "permissions: [agent, edge, refund, reset, inline_limits, tiers, authorize]";
-const EDGE_KEYS: &str = "trusted_proxies: [127.0.0.1], access_log: stdout";
+const EDGE_KEYS: &str =
+    "trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for, access_log: stdout";
 
 /// No scenario loses a leader, so a busy machine should cause no election.
 const CLUSTER_KEYS: &str = "  data_dir: data\n  durability: os\n  election_timeout: 500ms\n";

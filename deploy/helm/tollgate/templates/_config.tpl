@@ -46,6 +46,33 @@
 {{- fail (printf "the chart sets `config.%s`; remove it from your values" $path) -}}
 {{- end -}}
 {{- end -}}
+{{- include "tollgate.validateCallers" . -}}
+{{- end -}}
+
+{{/* The chart admits labelled pods without credentials. Without the NetworkPolicy, or with money at
+stake, the values must say who may call. */}}
+{{- define "tollgate.validateCallers" -}}
+{{- $risk := ternary "" "every pod could spend any client's quota without the NetworkPolicy" .Values.networkPolicy.enabled -}}
+{{- $limits := deepCopy (.Values.config.limits | default dict) -}}
+{{- range ternary .Values.files dict (not (empty .Values.config.include)) -}}
+{{- $more := (fromYaml .).limits -}}
+{{- if kindIs "map" $more }}{{ $limits = merge $limits $more }}{{ end -}}
+{{- end -}}
+{{- range $name, $limit := $limits -}}
+{{- if and (kindIs "map" $limit) (or $limit.metered (eq (toString $limit.window) "never")) -}}
+{{- $risk = printf "anonymous callers could spend the billed limit `%s`" $name -}}
+{{- end -}}
+{{- end -}}
+{{- $lines := list -}}
+{{- range list "grpc" "http" -}}
+{{- $own := dig "listeners" . dict $.Values.config -}}
+{{- if not (or (hasKey $own "anonymous") $own.allow_from (dig "tls" "client_ca" "" $own)) -}}
+{{- $lines = append $lines (printf "`config.listeners.%s.anonymous`" .) -}}
+{{- end -}}
+{{- end -}}
+{{- if and $risk $lines -}}
+{{- fail (printf "%s; set %s to `false` and give your callers tokens, or to `true` to serve them without" $risk (join " and " $lines)) -}}
+{{- end -}}
 {{- end -}}
 
 {{/* One warning per line. These are not errors, because an overlay may turn a feature off. */}}
@@ -63,20 +90,6 @@ the values under `edge` have no effect without `edge.enabled: true`
 {{- end }}
 {{- if and (ne .Values.failureDomain "machine") (not (dig "cluster" "replicas" 0 .Values.config)) }}
 `failureDomain` has no effect without `config.cluster.replicas`
-{{- end }}
-{{- $billed := "" }}
-{{- $limits := deepCopy (.Values.config.limits | default dict) }}
-{{- range ternary .Values.files dict (not (empty .Values.config.include)) }}
-{{- $more := (fromYaml .).limits }}
-{{- if kindIs "map" $more }}{{ $limits = merge $limits $more }}{{ end }}
-{{- end }}
-{{- range $name, $limit := $limits }}
-{{- if and (kindIs "map" $limit) (or $limit.metered (eq (toString $limit.window) "never")) }}{{ $billed = $name }}{{ end }}
-{{- end }}
-{{- range list "grpc" "http" }}
-{{- if and $billed (dig "listeners" . "anonymous" true $.Values.config) (ne (dig "listeners" . "tls" "client_auth" "" $.Values.config) "require") }}
-anonymous callers can spend the billed limit `{{ $billed }}`; give your callers tokens, and set `config.listeners.{{ . }}.anonymous: false`
-{{- end }}
 {{- end }}
 {{- $node := .Values.config.node | default dict }}
 {{- $delay := $node.shutdown_delay | default "5s" | toString }}
@@ -135,8 +148,9 @@ listeners:
     {{- if eq .Values.mode "single" }}
     tokens_file: /var/lib/tollgate/tokens.json
     {{- end }}
-  {{- range list "grpc" "http" }}
-  {{ . }}:
+  {{- range $name, $port := dict "grpc" 8081 "http" 8080 }}
+  {{ $name }}:
+    address: "[::]:{{ $port }}"
     allow_from: [127.0.0.1, "::1", 10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"]
     {{- if $.Values.tls.secretName }}
     tls: {cert: /run/secrets/tls/tls.crt, key: /run/secrets/tls/tls.key}

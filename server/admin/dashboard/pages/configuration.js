@@ -8,7 +8,7 @@ import { badge, code, cutNote, eventLog, link, time } from "../widgets.js";
 
 /** The events that are about the configuration, the environment or certificates. */
 const EVENTS =
-  /config|reload|environment|xds|tls|variable|listener_open|file_not_read|limit_key|route_mismatch/;
+  /config|reload|environment|xds|tls|variable|listener_open|limit_key|route_mismatch/;
 
 const AUTH = new Map([
   ["none", "None (public)"],

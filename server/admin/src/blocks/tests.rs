@@ -27,7 +27,7 @@ fn listed(fixture: &Fixture, query: &str) -> Vec<String> {
 #[test]
 fn invalid_blocks_are_refused() {
     let fixture = Fixture::new();
-    let file = "listeners: {edge: {address: ':8000', trusted_proxies: [10.1.0.0/16]}}
+    let file = "listeners: {edge: {address: ':8000', trusted_proxies: [10.1.0.0/16], client_address_from: x_forwarded_for}}
 routes: [{id: a, auth: none, direct_response: {}}]";
     testing::load(&fixture.decider, &SharedAuthState::none(), file);
     for request in [

@@ -14,7 +14,7 @@ use http::uri::Authority;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum BrowserError {
     #[error(
-        "host name not allowed for the dashboard; use an IP address or `localhost`, or add the \
+        "host name not allowed for browsers; use an IP address or `localhost`, or add the \
          name to `listeners.admin.hosts`"
     )]
     Host,

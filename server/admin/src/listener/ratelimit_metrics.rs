@@ -8,9 +8,12 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tollgate_reload::ConfigStatus;
 use tollgate_service::decide::Decider;
 use tollgate_service::http::connection::{Body, Handler};
+use tollgate_service::http::web_page;
 use tollgate_service::respond::{self, FullResponse};
 use tollgate_telemetry::catch_panic::catch_panic;
 use tollgate_telemetry::statistics::TimeUnit;
+
+use crate::codes;
 
 /// Answers scrapers.
 #[derive(Clone)]
@@ -34,6 +37,10 @@ impl Handler for RatelimitPage {
         }
         if !matches!(head.method, Method::GET | Method::HEAD) {
             return respond::method_not_allowed("GET, HEAD");
+        }
+        if web_page::is_rebound(&head, head.extensions.get().copied(), &[]) {
+            let message = "host name not allowed for browsers; use an IP address or `localhost`";
+            return respond::error(codes::PERMISSION_DENIED, message);
         }
         catch_panic(|| respond::text(StatusCode::OK, self.page()), respond::internal)
     }

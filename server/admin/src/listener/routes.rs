@@ -17,6 +17,7 @@ use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_registry::access::{AccessControl, Actor, Caller, SESSION_HEADER};
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_service::http::connection::{Body, BodyError, Http1Bounds};
+use tollgate_service::http::web_page;
 use tollgate_service::respond::{self, FullResponse};
 use tollgate_telemetry::catch_panic::catch_panic_async;
 
@@ -105,6 +106,10 @@ impl Admin {
             return self.authenticate(head, incoming, auth, limits).await;
         } else if path.starts_with(dashboard::ROOT) {
             self.handle_dashboard(&head, incoming, auth, limits).await
+        } else if matches!(path, "/metrics" | "/stats" | "/rlconfig")
+            && web_page::is_rebound(&head, call_peer::current(), &self.hosts)
+        {
+            self.refuse_browser(BrowserError::Host, None, auth)
         } else {
             self.handle_public(&head)
         };

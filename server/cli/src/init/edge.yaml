@@ -3,8 +3,6 @@
 
 listeners:
   edge: {address: "127.0.0.1:8000"}   # use ":8000" to accept other machines
-  grpc: {address: "off", anonymous: false}  # for Envoy and the decision API
-  http: {address: "off", anonymous: false}  # for forward auth and the decision API
   admin: {address: "127.0.0.1:6070"}  # dashboard, metrics and health checks
 
 upstreams:

@@ -15,7 +15,7 @@ use tollgate_core::text::counted;
 
 use super::cardinality::UnboundedLimit;
 use super::document::KeyPath;
-use super::exposure::{Remedy, SERVES_NOBODY};
+use super::exposure::SERVES_NOBODY;
 use super::preflight::{self, InspectHost};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
@@ -244,10 +244,7 @@ fn exposure_warnings(document: &Document, config: &Config) -> Vec<Issue> {
     if nodes.iter().any(Listeners::serves_nobody) {
         return vec![document.issue(&section, SERVES_NOBODY)];
     }
-    // One for each listener, however many members have it open.
-    let open = nodes.iter().flat_map(|node| node.open_to_all(Remedy::File));
-    let open = open.collect::<BTreeMap<_, _>>().into_iter();
-    open.map(|(name, warning)| document.issue(&section.key(name).key("address"), warning)).collect()
+    Vec::new()
 }
 
 fn summary(kind: FileKind, loaded: LoadedFiles) -> Summary {

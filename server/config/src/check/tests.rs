@@ -53,16 +53,12 @@ fn unbounded_cardinality_limit_is_noted() {
 }
 
 #[test]
-fn open_listener_is_noted() {
+fn useless_or_plaintext_listeners_are_noted() {
     let paths = |text: &str| {
         let notes = checked(&[("t.yaml", text)], "t.yaml").unwrap().notes;
         notes.into_iter().map(|note| note.path).collect::<Vec<_>>()
     };
-    let (decide, http) = ("listeners.grpc.address", "listeners.http.address");
-    assert_eq!(paths("node: {workers: 1}"), [decide, http]);
-    assert_eq!(paths("listeners: {grpc: {allow_from: [10.0.0.0/8]}}"), [http]);
-    // Spelling out the default, as the example does, does not make it a standalone edge.
-    assert_eq!(paths("listeners: {edge: {decision_service: ''}}"), [decide, http]);
+    assert_eq!(paths("node: {workers: 1}"), [""; 0]);
     let off = "grpc: {address: off}, http: {address: off}";
     assert_eq!(paths(&format!("listeners: {{{off}}}")), ["listeners"]);
     let edge = |endpoint: &str| {
@@ -73,19 +69,6 @@ fn open_listener_is_noted() {
     };
     assert_eq!(edge("10.0.0.5:8081"), ["listeners.edge.decision_service"]);
     assert_eq!(edge("127.0.0.1:8081"), [""; 0]);
-}
-
-#[test]
-fn any_members_open_listener_is_noted() {
-    let text = "cluster: {secret: '${file:secret}', members: {\
-                a: {address: '10.0.0.1:7600', listeners: {grpc: '127.0.0.1:1'}}, \
-                b: {address: '10.0.0.2:7600', listeners: {http: '127.0.0.1:1'}}, \
-                c: {address: '10.0.0.3:7600', listeners: {http: '127.0.0.1:1'}}}}";
-    let files = [("t.yaml", text), ("secret", "0123456789abcdef")];
-    let notes = checked(&files, "t.yaml").unwrap().notes;
-    let paths = notes.iter().map(|note| &*note.path).filter(|path| path.starts_with("listeners"));
-    let paths: Vec<_> = paths.collect();
-    assert_eq!(paths, ["listeners.grpc.address", "listeners.http.address"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Listener variables: addresses, the Unix socket, TLS, maximum connection age and drain notice.
 
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tollgate_auth::parse_network;
 use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, San, Tls};
 
 use super::reader::EnvReader;
+use crate::exposure::{GRPC_PORT, HTTP_PORT};
 use crate::{Config, excerpt, overlap};
 
 const USE_TLS: &str = "GRPC_SERVER_USE_TLS";
@@ -53,8 +54,10 @@ pub(super) fn read(vars: &mut EnvReader<'_>, config: &mut Config) {
 
 fn addresses(vars: &mut EnvReader<'_>, config: &mut Config) {
     let listeners = &mut config.listeners;
-    listeners.decide = listeners.decide.map(|it| vars.address(["GRPC_HOST", "GRPC_PORT"], it));
-    listeners.http = listeners.http.map(|it| vars.address(["HOST", "PORT"], it));
+    // The reference listens on all interfaces, and its deployments rely on that.
+    let everywhere = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
+    listeners.decide = Some(vars.address(["GRPC_HOST", "GRPC_PORT"], everywhere(GRPC_PORT)));
+    listeners.http = Some(vars.address(["HOST", "PORT"], everywhere(HTTP_PORT)));
     listeners.admin = vars.address(["DEBUG_HOST", "DEBUG_PORT"], listeners.admin);
     listeners.decide_socket = path_var(vars, "GRPC_UDS");
     // A port that is not bound cannot conflict.

@@ -46,8 +46,8 @@ pub fn overridden(env: &impl Fn(&str) -> Option<String>, uses_xds: bool) -> Vec<
     names
 }
 
-/// Why a start without a configuration uses the variables although a file is present: one of them
-/// is set, even if empty, or the reference's default directory exists.
+/// Why a start without `--config` may be meant to use the variables: one of them is set, even if
+/// empty, or the reference's default directory exists.
 pub fn usage_reason(
     is_set: impl Fn(&str) -> bool,
     exists: impl Fn(&Path) -> bool,

@@ -12,22 +12,17 @@ pub const SERVES_NOBODY: &str = "only the admin listener is enabled, so the node
                                  traffic; enable `listeners.grpc`, `listeners.http` or \
                                  `listeners.edge`";
 
-/// Where a warning's remedy is set.
+/// The default ports of the gRPC and HTTP listeners, which are those of envoyproxy/ratelimit.
+pub(crate) const GRPC_PORT: u16 = 8081;
+pub(crate) const HTTP_PORT: u16 = 8080;
+
+/// Where a warning's remedy is set. A file needs none, because it must say who may call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// In the configuration's file.
-    File,
     /// In the environment of the process.
     Environment,
     /// The demo has no settings, and only sample clients.
     Demo,
-}
-
-/// A decision listener that other machines can call without credentials.
-pub(crate) struct OpenListener<'a> {
-    pub(crate) name: &'static str,
-    pub(crate) address: SocketAddr,
-    allow_from: &'a [IpNet],
 }
 
 impl Listeners {
@@ -43,54 +38,34 @@ impl Listeners {
         })
     }
 
-    /// The listeners on which everybody of a network can spend and block the quota of any client,
+    /// The listeners of a node without a file on which everybody can spend the quota of any client,
     /// each with its warning.
     pub fn open_to_all(&self, remedy: Remedy) -> Vec<(&'static str, String)> {
-        let mut open = Vec::new();
-        for OpenListener { name, address, allow_from } in self.open_beyond_loopback() {
-            if !allow_from.is_empty() {
-                continue;
+        let remedy = match remedy {
+            Remedy::Environment => {
+                "set `TOLLGATE_ALLOW_FROM` to your callers' networks, such as \
+                 `10.0.0.0/8,127.0.0.1`"
             }
-            let remedy = match remedy {
-                Remedy::File => format!(
-                    "list your callers' networks in `listeners.{name}.allow_from`, such as \
-                     `[10.0.0.0/8]`, require tokens with `anonymous: false`, or disable the \
-                     listener with `address: off`"
-                ),
-                Remedy::Environment => "set `TOLLGATE_ALLOW_FROM` to your callers' networks, such \
-                                        as `10.0.0.0/8,127.0.0.1`"
-                    .to_owned(),
-                Remedy::Demo => {
-                    "for real clients, replace the demo with the file that `tollgate init` writes"
-                        .to_owned()
-                }
-            };
-            open.push((
-                name,
-                format!(
-                    "anyone who can reach the `{name}` listener ({address}) can use up any \
-                     client's quota; {remedy}"
-                ),
-            ));
-        }
-        open
-    }
-
-    pub(crate) fn open_beyond_loopback(&self) -> Vec<OpenListener<'_>> {
-        let decide = self.decide.filter(|_| self.decide_anonymous && self.decide_socket.is_none());
-        let http = self.http.filter(|_| self.http_anonymous);
+            Remedy::Demo => {
+                "for real clients, replace the demo with the file that `tollgate init` writes"
+            }
+        };
+        let decide = self.decide.filter(|_| self.decide_socket.is_none());
         let all = [
             ("grpc", decide, &self.decide_tls, &self.decide_allow_from),
-            ("http", http, &self.http_tls, &self.http_allow_from),
+            ("http", self.http, &self.http_tls, &self.http_allow_from),
         ];
         let mut open = Vec::new();
         for (name, address, tls, allow_from) in all {
             let Some(address) = address.filter(|address| !is_loopback(*address)) else { continue };
             let clients = tls.as_ref().and_then(|tls| tls.clients.as_ref());
             let is_closed = clients.is_some_and(|clients| clients.auth == ClientAuth::Require);
-            let is_local = !allow_from.is_empty() && allow_from.iter().all(is_loopback_network);
-            if !is_closed && !is_local {
-                open.push(OpenListener { name, address, allow_from });
+            if !is_closed && allow_from.is_empty() {
+                let warning = format!(
+                    "anyone who can reach the `{name}` listener ({address}) can use up any \
+                     client's quota; {remedy}"
+                );
+                open.push((name, warning));
             }
         }
         open
@@ -114,7 +89,8 @@ pub(super) fn is_loopback(address: SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
 }
 
-fn is_loopback_network(network: &IpNet) -> bool {
+/// Whether it has only addresses of this machine.
+pub(super) fn is_loopback_network(network: &IpNet) -> bool {
     [network.network(), network.broadcast()].iter().all(|end| end.to_canonical().is_loopback())
 }
 

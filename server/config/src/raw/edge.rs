@@ -37,13 +37,12 @@ pub(crate) struct RawEdgeListener {
     /// The edge removes `X-Forwarded-For`, `-Host`, `-Proto`, `-Port` and client certificate
     /// headers sent by other peers. With `proxy_protocol`, a change needs a restart.
     pub(crate) trusted_proxies: Vec<String>,
-    /// Header from which the edge reads the client address. Needs `trusted_proxies`. Default:
-    /// `any`.
+    /// Header in which the trusted proxies write the client address. `trusted_proxies` needs this
+    /// key or `client_address_header`. Default: none.
     ///
-    /// Set `forwarded` if your proxies write only `Forwarded`; otherwise clients can forge
-    /// `X-Forwarded-For`. Set `x_forwarded_for` if your proxies omit both headers from some
-    /// requests.
-    pub(crate) client_address_from: RawClientIpSource,
+    /// A proxy passes on the header that it does not write, so a client can forge that one. nginx,
+    /// Envoy, Traefik, Caddy and most load balancers write `X-Forwarded-For`.
+    pub(crate) client_address_from: Option<RawClientIpSource>,
     /// Another header in which trusted proxies send the client's address, such as
     /// `CF-Connecting-IP`. Needs `trusted_proxies`, and replaces `client_address_from`. Default:
     /// none.
@@ -140,12 +139,12 @@ pub(crate) struct RawEdgeListener {
 }
 
 /// Header that carries the client address.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawClientIpSource {
-    /// `X-Forwarded-For`, or `Forwarded` if that header is absent.
-    #[default]
+    /// `X-Forwarded-For`, or `Forwarded` if that header is absent. This is safe only if every proxy
+    /// overwrites or removes both.
     Any,
     /// Only `X-Forwarded-For`.
     XForwardedFor,

@@ -17,12 +17,12 @@ pub(crate) const OFF: &str = "off";
 pub(crate) struct RawListeners {
     /// The gRPC listener: rate-limit service, `ext_authz`, `ext_proc`, decision API and health checks.
     ///
-    /// By default, any caller that reaches this listener can spend any client's quota. Restrict it
-    /// with `anonymous: false`, `allow_from`, `socket` or a loopback address.
+    /// Whoever may call this listener can spend any client's quota. Other machines reach it only if
+    /// the file says who may call: with `anonymous`, `allow_from` or `tls.client_ca`.
     pub(crate) grpc: RawDecideListener,
     /// The HTTP listener: `/json`, `/healthcheck`, decision API and forward auth.
     ///
-    /// This listener is open by default too. Restrict it, or turn it off.
+    /// The same rule applies as to the gRPC listener.
     pub(crate) http: RawHttpListener,
     /// The listener for probes, metrics, the admin API and the dashboard. Keep it on loopback, or
     /// enable TLS.
@@ -41,14 +41,15 @@ section! {
     /// The gRPC listener.
     #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
     pub(crate) struct RawDecideListener {
-        /// IP address and port. `off` disables the listener. Default: `"[::]:8081"`.
-        pub(crate) address: String = "[::]:8081".to_owned(),
+        /// IP address and port. `off` disables the listener. Default: port 8081, as the note says.
+        ///
+        /// A listener that has `allow_from` or requires credentials listens on all interfaces, and
+        /// any other on `127.0.0.1`. In a file with an edge, a listener that the file does not
+        /// mention is off.
+        pub(crate) address: String,
         /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are
         /// closed at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX}
         /// entries.
-        ///
-        /// To accept all peers without the warning `listener_open_to_all`, list `0.0.0.0/0` and
-        /// `::/0`.
         pub(crate) allow_from: Vec<String>,
         /// Path of a Unix socket that replaces the TCP address, relative to this file. Default:
         /// none. Range: at most {SOCKET_PATH_BYTES_MAX} bytes.
@@ -60,7 +61,8 @@ section! {
         /// TLS for the address or the socket.
         pub(crate) tls: RawTls,
         /// Whether callers without credentials are served. With `false`, every call except health
-        /// checks needs an admin token or a client certificate. Default: true.
+        /// checks needs an admin token or a client certificate. Default: true, unless
+        /// `tls.client_ca` is set.
         ///
         /// See `docs/operations/security.md#close-the-listeners`.
         ///
@@ -68,7 +70,7 @@ section! {
         /// callers with a credential. A revoked or expired credential fails from the next call on,
         /// also within an open stream. A member that is cut off from its cluster refuses tokens,
         /// whatever `on_unavailable` says, but accepts certificates.
-        pub(crate) anonymous: bool = true,
+        pub(crate) anonymous: Option<bool>,
         /// Permissions granted to every caller of this listener. Other permissions need an admin
         /// token. Decisions need no permission. Default: none.
         pub(crate) permissions: Vec<Permission>,
@@ -91,8 +93,9 @@ section! {
     /// The HTTP listener.
     #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
     pub(crate) struct RawHttpListener {
-        /// IP address and port. `off` disables the listener. Default: `"[::]:8080"`.
-        pub(crate) address: String = "[::]:8080".to_owned(),
+        /// IP address and port. `off` disables the listener. Default: port 8080, on the interfaces
+        /// that the gRPC listener's rule selects.
+        pub(crate) address: String,
         /// Addresses and networks that may connect, such as `10.0.0.0/8`. Other connections are
         /// closed at once. An empty list allows all. Default: none. Range: at most {ALLOW_FROM_MAX}
         /// entries.
@@ -100,12 +103,13 @@ section! {
         /// TLS for this listener.
         pub(crate) tls: RawTls,
         /// Whether callers without credentials are served. With `false`, every call except health
-        /// checks needs an admin token or a client certificate. Default: true.
+        /// checks needs an admin token or a client certificate. Default: true, unless
+        /// `tls.client_ca` is set.
         ///
         /// See `docs/operations/security.md#close-the-listeners`.
         ///
         /// `/openapi.yaml` stays open too. The other rules are those of the gRPC listener.
-        pub(crate) anonymous: bool = true,
+        pub(crate) anonymous: Option<bool>,
         /// Permissions granted to every caller of this listener. Other permissions need an admin
         /// token. Decisions need no permission. Default: none.
         pub(crate) permissions: Vec<Permission>,
@@ -127,7 +131,8 @@ section! {
         /// Host names, without ports, at which browsers may open the dashboard. IP addresses and
         /// `localhost` are always allowed. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
         ///
-        /// Dashboard requests for other hosts get 403. Calls with an admin token are not checked.
+        /// Dashboard requests for other hosts get 403. So does a browser on this machine that asks
+        /// for the metrics under another name. Calls with an admin token are not checked.
         pub(crate) hosts: Vec<String>,
         /// TLS for this listener. Without it, admin tokens are sent in plaintext.
         pub(crate) tls: RawTls,
@@ -188,7 +193,10 @@ pub(crate) struct RawTls {
     /// PEM file with the CAs that verify client certificates. Without it, no client certificate is
     /// requested. Default: none.
     ///
-    /// It can also hold a client's self-signed certificate. Create that with `-addext
+    /// On the gRPC and HTTP listeners, it makes `anonymous: false` the default, so a caller needs a
+    /// certificate or a token. A CA vouches for nobody after it expires.
+    ///
+    /// The file can also hold a client's self-signed certificate. Create that with `-addext
     /// basicConstraints=CA:FALSE`, or else it is a CA, and its owner can sign for any name.
     pub(crate) client_ca: String,
     /// File with certificate revocation lists in PEM, or one in DER. Needs `client_ca`. Default:
@@ -228,6 +236,12 @@ impl RawTls {
     pub(crate) const fn is_enabled(&self) -> bool {
         !self.cert.is_empty() || self.acme.is_some()
     }
+
+    /// Whether a decision listener with this TLS serves callers without credentials, given its key
+    /// `anonymous`. A CA would guard nothing if callers could leave their certificate out.
+    pub(crate) fn serves_anonymous(&self, anonymous: Option<bool>) -> bool {
+        anonymous.unwrap_or(self.client_ca.is_empty())
+    }
 }
 
 /// A certificate and its key.
@@ -246,8 +260,8 @@ pub(crate) struct RawCertKeyPair {
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RawClientAuth {
-    /// Clients without a certificate are accepted and counted. A presented certificate must be
-    /// valid.
+    /// Clients without a certificate may connect, and are counted. A route or `anonymous` decides
+    /// whether they are served. A presented certificate must be valid.
     #[default]
     Request,
     /// Clients without a valid certificate are rejected.

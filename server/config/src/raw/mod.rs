@@ -116,8 +116,12 @@ pub(super) struct RawConfig {
     /// No two listeners may share an address. Port 0 lets the system choose a port. `[::]` also
     /// accepts IPv4.
     ///
-    /// Changes in this section need a restart, except for `admin.roles`, `edge.trusted_proxies`,
+    /// A reload applies `anonymous`, `allow_from` and changes within `tls`, also to open
+    /// connections. It also applies `admin.roles`, `edge.trusted_proxies`,
     /// `edge.client_address_from`, `edge.client_address_header` and `edge.decision_service`.
+    ///
+    /// Other changes need a restart. If such a change would take access away, as `address: off`
+    /// does, the reload is rejected, so that the listener does not seem closed while it is open.
     pub(super) listeners: RawListeners,
     /// Size limits for decision requests. A request that exceeds one is rejected, never truncated.
     ///

@@ -78,7 +78,8 @@ fn anchors_and_aliases_cause_no_warning() {
 
 #[test]
 fn address_needs_no_ip() {
-    let text = "listeners: {grpc: {address: ':8000'}, admin: {address: 'localhost:9'}}";
+    let text = "listeners: {grpc: {address: ':8000', anonymous: false}, \
+                admin: {address: 'localhost:9'}}";
     let listeners = Config::parse("a.yaml", text, Path::new("")).unwrap().listeners;
     assert_eq!(listeners.decide, "[::]:8000".parse().ok());
     assert_eq!(listeners.admin.to_string(), "127.0.0.1:9");

@@ -211,11 +211,6 @@ impl<'a> Field<'a> {
         self.diagnostics.warnings.borrow_mut().push_once(self.issue(message).with_help(help));
     }
 
-    /// Warns of a default. Its key may be absent, and then shares its position with others.
-    pub(super) fn warn_of_default(&self, message: impl Display, help: impl Into<String>) {
-        self.diagnostics.warnings.borrow_mut().push(self.issue(message).with_help(help));
-    }
-
     /// Reports text of the wrong form.
     pub(super) fn expected(&self, form: &str, found: &str) {
         let (name, found) = (self.name(), excerpt(found));

@@ -78,7 +78,7 @@ fn invalid_tls_file_names_its_key() {
 
 #[test]
 fn socket_frees_the_decide_address() {
-    let text = "listeners: {grpc: {socket: rls.sock}, http: {address: '[::]:8081'}}";
+    let text = "listeners: {grpc: {socket: rls.sock}, http: {address: '127.0.0.1:8081'}}";
     let socket = read(text).unwrap().listeners.decide_socket.unwrap();
     assert!(socket.is_absolute() && socket.ends_with("rls.sock"));
     let long = "a".repeat(108);
@@ -150,7 +150,7 @@ fn open_admin_listener_causes_warning() {
 fn client_address_needs_trusted_proxies() {
     let read = |keys: &str| read(&format!("listeners: {{edge: {{{keys}}}}}"));
     for (keys, client_from) in [
-        ("trusted_proxies: [10.0.0.0/8]", ClientFrom::Any),
+        ("trusted_proxies: [10.0.0.0/8], client_address_from: any", ClientFrom::Any),
         (
             "trusted_proxies: [10.0.0.1], client_address_from: x_forwarded_for",
             ClientFrom::XForwardedFor,
@@ -166,9 +166,24 @@ fn client_address_needs_trusted_proxies() {
 }
 
 #[test]
+fn trusted_proxies_need_their_header() {
+    for keys in [
+        "trusted_proxies: [10.0.0.1]",
+        "additional_addresses: [{address: ':2', trusted_proxies: [10.0.0.1]}]",
+    ] {
+        let read = |more| read(&format!("listeners: {{edge: {{address: ':1', {keys}, {more}}}}}"));
+        let expected = "listeners.edge.client_address_from: x_forwarded_for, forwarded";
+        assert_issues(&read("").unwrap_err(), &[expected]);
+        assert!(read("client_address_from: forwarded").is_ok(), "{keys}");
+        assert!(read("client_address_header: X-Real-IP").is_ok(), "{keys}");
+    }
+}
+
+#[test]
 fn extra_edge_addresses_have_own_settings() {
     let text = "listeners: {edge: {address: '[::]:8443', tls: {cert: cert.pem, key: key.pem}, \
-                trusted_proxies: [10.0.0.0/8], additional_addresses: [\
+                trusted_proxies: [10.0.0.0/8], client_address_from: x_forwarded_for, \
+                additional_addresses: [\
                 {address: '[::]:8000', redirect_to_https: true, https_port: 443}, \
                 {address: '127.0.0.1:8001', proxy_protocol: true}, \
                 {address: '127.0.0.1:8002', proxy_protocol: true, trusted_proxies: [192.0.2.1]}]}}";
@@ -205,8 +220,8 @@ fn edge_address_errors_have_paths() {
             "additional_addresses[1].address: [::]:1, `edge.additional_addresses[0]`, [::]:1",
         ),
         (
-            others("{address: '[::]:8080'}"),
-            "additional_addresses[0].address: [::]:8080, `http`, [::]:8080",
+            others("{address: '[::]:6070'}"),
+            "additional_addresses[0].address: [::]:6070, `admin`, 127.0.0.1:6070",
         ),
         (
             others("{address: '[::]:1', tls: {cert: cert.pem}}"),
@@ -217,7 +232,8 @@ fn edge_address_errors_have_paths() {
             "additional_addresses[0].proxy_protocol: `trusted_proxies`",
         ),
         (
-            others("{address: '[::]:1', trusted_proxies: [a]}"),
+            others("{address: '[::]:1', trusted_proxies: [a]}")
+                + ", client_address_from: forwarded",
             "additional_addresses[0].trusted_proxies[0]: a",
         ),
         (
@@ -253,7 +269,7 @@ fn listeners_can_be_off_or_restricted() {
     assert_eq!((&at.http_allow_from[..], &at.decide_allow_from[..]), (&networks[..], &[][..]));
     assert_eq!(read("listeners: {edge: {address: off}}").unwrap().listeners.edge, None);
     // A disabled listener conflicts with no address.
-    assert!(read("listeners: {grpc: {address: off}, http: {address: '[::]:8081'}}").is_ok());
+    assert!(read("listeners: {grpc: {address: off}, http: {address: '127.0.0.1:8081'}}").is_ok());
     let errors = read("listeners: {admin: {address: off}, grpc: {allow_from: [ten]}}").unwrap_err();
     let expected = ["listeners.admin.address: off", "listeners.grpc.allow_from[0]: ten"];
     assert_issues(&errors, &expected);
@@ -275,22 +291,5 @@ fn invalid_off_value_gets_help() {
         let report = Config::parse("t.yaml", &text, Path::new("")).unwrap_err();
         let help = report.issues()[0].help.as_deref().unwrap_or_default();
         assert!(help.contains("`off`") && help.contains("`admin`"), "{listener}: {help}");
-    }
-}
-
-#[test]
-fn ca_of_the_edge_does_not_close_a_listener() {
-    let dir = cert_dir();
-    let tls = "cert: cert.pem, key: key.pem, client_ca: ca.pem";
-    for (names, expected) in [("", true), ("client_sans: [envoy.infra]", false)] {
-        let text = format!(
-            "node: {{data_dir: data}}
-limits: {{credits: {{by: [client], limit: 0, window: never}}}}
-listeners:
-  grpc: {{anonymous: false, tls: {{{tls}, {names}}}}}
-  edge: {{address: '127.0.0.1:0', tls: {{{tls}}}}}"
-        );
-        let warnings = Config::parse("t.yaml", &text, dir.path()).unwrap().warnings;
-        assert_eq!(warnings.iter().any(|it| it.path == "listeners.grpc.tls.client_ca"), expected);
     }
 }

@@ -1,6 +1,5 @@
 //! Validates what calendar windows, credits and metering add to a named limit.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tollgate_auth::LimitAttribute;
@@ -15,7 +14,6 @@ use crate::raw::{
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
 use crate::webhook::WebhookEvent;
-use crate::{Config, Listeners};
 
 /// The quota with its storage, and its calendar.
 pub(super) fn validate(
@@ -60,55 +58,6 @@ pub(super) fn warn_of_volatile_months(root: &Field<'_>, config: &RawConfig) {
     if let Some((_, help)) = missing_storage(config).filter(|_| config.ratelimit.calendar_month) {
         let message = "a restart erases the counters of monthly limits";
         root.key("ratelimit").key("calendar_month").warn(message, help);
-    }
-}
-
-/// Warns of each listener on which other machines can change a bill without credentials.
-pub(super) fn warn_of_open_bills(root: &Field<'_>, raw: &RawConfig, config: &Config) {
-    let mut limits = config.authorization.named.iter();
-    let Some(billed) = limits.find(|it| it.quota.is_some_and(|quota| quota.is_billed())) else {
-        return;
-    };
-    // Edges and agents do not open these listeners.
-    if raw.is_for_other_processes() && missing_storage(raw).is_some() {
-        return;
-    }
-    warn_of_shared_ca(root, &config.listeners);
-    let members = config.cluster.iter().flat_map(|cluster| cluster.members.values());
-    let mut nodes: Vec<_> = members.map(|member| member.listeners(&config.listeners)).collect();
-    if nodes.is_empty() {
-        nodes.push(config.listeners.clone());
-    }
-    let open = nodes.iter().flat_map(|node| node.open_beyond_loopback());
-    let open: BTreeMap<_, _> = open.map(|listener| (listener.name, listener.address)).collect();
-    for (name, address) in open {
-        root.key("listeners").key(name).warn_of_default(
-            format!(
-                "the billed limit `{}` is open: anonymous callers of the `{name}` listener \
-                 ({address}) can read and spend any client's quota",
-                excerpt(&billed.name)
-            ),
-            format!(
-                "give your callers tokens, and set `listeners.{name}.anonymous: false`; see \
-                 docs/operations/security.md#close-the-listeners"
-            ),
-        );
-    }
-}
-
-/// Warns of a decision listener that accepts the certificates of the edge's customers.
-fn warn_of_shared_ca(root: &Field<'_>, listeners: &Listeners) {
-    for (name, tls) in [("grpc", &listeners.decide_tls), ("http", &listeners.http_tls)] {
-        let Some(callers) = tls.as_ref().and_then(|tls| tls.clients.as_ref()) else { continue };
-        let edges =
-            listeners.edge_others.iter().map(|(_, it)| it).chain([&listeners.edge_listener]);
-        let mut customers = edges.filter_map(|edge| edge.tls.as_ref()?.clients.as_ref());
-        if callers.names.is_empty() && customers.any(|customers| customers.ca == callers.ca) {
-            root.key("listeners").key(name).key("tls").key("client_ca").warn(
-                format!("the edge's clients can call the `{name}` listener, and spend any client's quota"),
-                "use another CA than the edge's, or list your own services in `client_sans`",
-            );
-        }
     }
 }
 

@@ -19,6 +19,7 @@ mod cors;
 mod diagnostics;
 mod edge;
 mod endpoints;
+mod exposure;
 mod hints;
 mod ineffective;
 mod inputs;
@@ -101,10 +102,9 @@ fn normalized_config(document: &Document, base_dir: &Path) -> Result<Config, Rep
         let root = diagnostics.root();
         inputs.expand_authentication(&root, &mut raw);
         raw.tiers.values_mut().for_each(|tier| tier.resolve_renamed_from(&raw.limits));
+        exposure::validate(&root, &mut raw);
         ineffective::warn_of_ineffective(&root, &raw, &inputs);
-        let config = sections(&root, &raw, &mut inputs);
-        long_term::warn_of_open_bills(&root, &raw, &config);
-        config
+        sections(&root, &raw, &mut inputs)
     });
     match (diagnostics.finish(), config) {
         (Ok(warnings), Some(config)) => Ok(Config { warnings, ..config }),
@@ -160,6 +160,7 @@ fn add_placeholder_hint(issue: Issue, placeholders: &[Issue]) -> Issue {
 fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     let bounds = bounds(root, &raw.bounds);
     let listeners = listeners::validate(root, &raw.listeners, &inputs.base_dir);
+    exposure::refuse_shared_ca(root, &listeners);
     let renames = Arc::new(renames::validate(root, raw));
     let limits = limits::validate(root, raw, &renames.limits, bounds.entries_max, inputs);
     long_term::warn_of_volatile_months(root, raw);

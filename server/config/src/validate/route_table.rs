@@ -131,22 +131,46 @@ fn admission(
 fn proxies(edge: &Field<'_>, raw: &RawEdgeListener) -> TrustedProxies {
     let (client_from, header) = (client_from(raw), &raw.client_address_header);
     let key = if header.is_empty() { "client_address_from" } else { "client_address_header" };
-    let has_none = raw.trusted_proxies.is_empty() && !edge.key("trusted_proxies").is_reported();
-    if !header.is_empty() && raw.client_address_from != RawClientIpSource::Any {
+    let has_none = !trusts_proxies(raw) && !edge.key("trusted_proxies").is_reported();
+    if !header.is_empty() && raw.client_address_from.is_some_and(|it| it != RawClientIpSource::Any)
+    {
         let message = "`client_address_header` and `client_address_from` cannot be used together";
         edge.key(key).reject(message, "remove one of them");
     } else if ["x-forwarded-for", "forwarded"].iter().any(|it| it.eq_ignore_ascii_case(header)) {
         edge.key(key).reject(
             format!("`{header}` lists several addresses"),
-            "remove `client_address_header`: the edge reads this header by default",
+            "replace it with `client_address_from: x_forwarded_for` or `client_address_from: \
+             forwarded`",
         );
     } else if !header.is_empty() && client_from == ClientFrom::Any {
         edge.key(key).expected("an HTTP header name", header);
     } else if client_from != ClientFrom::Any && has_none {
         edge.key(key).requires("trusted_proxies");
+    } else if header.is_empty() && raw.client_address_from.is_none() && trusts_proxies(raw) {
+        refuse_unnamed_header(edge);
     }
     let trusted = proxy_networks(&edge.key("trusted_proxies"), &raw.trusted_proxies);
     TrustedProxies { trusted, client_from }
+}
+
+/// Whether any address of the edge trusts a proxy.
+fn trusts_proxies(raw: &RawEdgeListener) -> bool {
+    let mut own = raw.additional_addresses.iter().filter_map(|it| it.trusted_proxies.as_ref());
+    !raw.trusted_proxies.is_empty() || own.any(|proxies| !proxies.is_empty())
+}
+
+/// A proxy writes one header, and passes the others on as its client sent them.
+fn refuse_unnamed_header(edge: &Field<'_>) {
+    if edge.key("client_address_header").is_reported() {
+        return;
+    }
+    edge.key("client_address_from").reject_if_decoded(
+        "`trusted_proxies` needs the header in which the proxies write the client's address, \
+         because clients can forge any other",
+        "under `listeners.edge`, add `client_address_from: x_forwarded_for` for nginx, Envoy, \
+         Traefik, Caddy, most load balancers and the PROXY protocol; `client_address_from: \
+         forwarded` for proxies that write `Forwarded`; or `client_address_header: NAME`",
+    );
 }
 
 fn explicit_timeouts(root: &Field<'_>, upstream: &str) -> ExplicitTimeouts {
@@ -211,9 +235,9 @@ fn decided_by(
 pub(super) fn client_from(raw: &RawEdgeListener) -> ClientFrom {
     match raw.client_address_from {
         _ if let Ok(name) = raw.client_address_header.parse() => ClientFrom::Header(name),
-        RawClientIpSource::Any => ClientFrom::Any,
-        RawClientIpSource::XForwardedFor => ClientFrom::XForwardedFor,
-        RawClientIpSource::Forwarded => ClientFrom::Forwarded,
+        None | Some(RawClientIpSource::Any) => ClientFrom::Any,
+        Some(RawClientIpSource::XForwardedFor) => ClientFrom::XForwardedFor,
+        Some(RawClientIpSource::Forwarded) => ClientFrom::Forwarded,
     }
 }
 

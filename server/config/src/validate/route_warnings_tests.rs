@@ -93,7 +93,10 @@ fn safe_route_combinations_stay_quiet() {
 #[test]
 fn trusting_every_proxy_warns() {
     let found = |network: &str| {
-        let edge = format!("{{address: '127.0.0.1:8000', trusted_proxies: ['{network}']}}");
+        let edge = format!(
+            "{{address: '127.0.0.1:8000', trusted_proxies: ['{network}'], \
+             client_address_from: forwarded}}"
+        );
         let all = warnings(&format!("listeners: {{edge: {edge}}}"));
         all.iter().any(|warning| warning.path == "listeners.edge.trusted_proxies")
     };

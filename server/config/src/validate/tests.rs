@@ -34,7 +34,7 @@ fn an_empty_file_is_every_default() {
     let config = valid("");
     let expected = Listeners {
         lease_from: Vec::new(),
-        decide: "[::]:8081".parse().ok(),
+        decide: "127.0.0.1:8081".parse().ok(),
         decide_allow_from: Vec::new(),
         decide_socket: None,
         decide_tls: None,
@@ -45,7 +45,7 @@ fn an_empty_file_is_every_default() {
         decide_anonymous: true,
         http_anonymous: true,
         decide_permissions: PermissionSet::NONE,
-        http: "[::]:8080".parse().ok(),
+        http: "127.0.0.1:8080".parse().ok(),
         http_allow_from: Vec::new(),
         http_tls: None,
         http_permissions: PermissionSet::NONE,
@@ -271,7 +271,10 @@ fn invalid_values_report_their_position() {
 #[test]
 fn overlapping_listener_addresses_are_refused() {
     let listeners = |decide: &str, http: &str| {
-        format!("listeners: {{grpc: {{address: '{decide}'}}, http: {{address: '{http}'}}}}")
+        format!(
+            "listeners: {{grpc: {{address: '{decide}', anonymous: true}}, \
+             http: {{address: '{http}', anonymous: true}}}}"
+        )
     };
     for (decide, http) in [
         ("127.0.0.1:80", "127.0.0.1:80"),
@@ -290,7 +293,7 @@ fn overlapping_listener_addresses_are_refused() {
         valid(&listeners(decide, http));
     }
     // With a default, too.
-    assert_eq!(errors_in("listeners: {http: {address: '[::]:8081'}}").len(), 1);
+    assert_eq!(errors_in("listeners: {http: {address: '127.0.0.1:8081'}}").len(), 1);
 }
 
 #[test]

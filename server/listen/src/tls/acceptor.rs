@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ::metrics::Counter;
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use rustls::{DEFAULT_VERSIONS, SupportedProtocolVersion, version};
 use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::server::TlsStream;
@@ -90,10 +91,11 @@ pub(super) struct AcceptorState {
     pub(super) listener: &'static str,
     /// The TLS configuration for new connections; open ones keep theirs.
     pub(super) current: ArcSwap<LoadedTls>,
+    /// The settings that `current` follows. Whoever replaces `current` holds this lock.
+    pub(super) settings: Mutex<Tls>,
+    pub(super) protocol: Protocol,
     managed: Option<ManagedCert>,
-    handshake_timeout: Duration,
     budget: MemoryBudget,
-    requests_client_cert: bool,
     unauthenticated: Counter,
     failures: Counter,
     failure_log: LogThrottle,
@@ -122,16 +124,31 @@ impl TlsAcceptor {
             listener,
             current: ArcSwap::from_pointee(loaded),
             managed: tls.managed.clone(),
-            handshake_timeout: protocol.handshake_timeout(),
+            settings: Mutex::new(tls.clone()),
+            protocol,
             budget,
-            requests_client_cert: tls.clients.is_some(),
             unauthenticated: metrics::unauthenticated_peers(listener),
             failures: metrics::handshake_failures(listener),
             failure_log: LogThrottle::default(),
         });
-        let (renewed, tls) = (Arc::clone(&state), tls.clone());
-        let renewal = CertReloader::new(renewed, tls, protocol, clock, fingerprint);
+        let renewal = CertReloader::new(Arc::clone(&state), tls.clone(), clock, fingerprint);
         Ok((Self(Some(state)), renewal))
+    }
+
+    /// Applies other settings, also to open connections. A plaintext acceptor stays as it is, and
+    /// so does the managed certificate.
+    pub fn reconfigure(&self, tls: &Tls) {
+        let Some(state) = &self.0 else { return };
+        let tls = Tls { managed: state.managed.clone(), ..tls.clone() };
+        let mut settings = state.settings.lock();
+        if *settings == tls {
+            return;
+        }
+        // The certificate reloader reports an error, and tries again.
+        if let Ok(loaded) = tls.load(state.protocol) {
+            state.current.store(Arc::new(loaded));
+        }
+        *settings = tls;
     }
 
     /// The settings for dialing other nodes with the current certificate; `None` for plaintext.
@@ -189,18 +206,19 @@ impl AcceptorState {
                 Some(managed) => managed.accept(stream, config).await,
             }
         };
-        let failed = match tokio::time::timeout(self.handshake_timeout, handshake).await {
+        let timeout = self.protocol.handshake_timeout();
+        let failed = match tokio::time::timeout(timeout, handshake).await {
             Ok(Ok(None)) => return None,
             Ok(Ok(Some(mut stream))) => {
                 stream.get_mut().0.finish_handshake();
                 let presented = stream.get_ref().1.peer_certificates().and_then(|all| all.first());
                 let names = presented.map(|certificate| san::names(certificate).into());
-                if self.requests_client_cert && names.is_none() {
+                if loaded.verifier.is_some() && names.is_none() {
                     self.unauthenticated.increment(1);
                 }
                 let hosts = loaded.resolver.names(stream.get_ref().1.server_name());
                 // Members keep their links, so that a wrong CA file cannot cost the majority.
-                let is_revocable = names.is_some() && loaded.client_config.is_none();
+                let is_revocable = self.protocol != Protocol::Cluster;
                 let watch = is_revocable.then(|| Box::new(RevocationWatch::new(self, &loaded)));
                 let info = HandshakeInfo { names: names.unwrap_or_default(), hosts, watch };
                 return Some(MaybeTlsStream::Tls(Box::new(stream), info));
@@ -210,7 +228,7 @@ impl AcceptorState {
             }
             Ok(Err(error)) => describe_error(&error),
             Err(_) => {
-                format!("the handshake timed out after {}s", self.handshake_timeout.as_secs())
+                format!("the handshake timed out after {}s", timeout.as_secs())
             }
         };
         self.failures.increment(1);

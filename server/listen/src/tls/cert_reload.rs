@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tollgate_core::time::{Clock, NANOS_PER_SECOND};
 use tollgate_telemetry::metrics;
 
-use super::acceptor::{AcceptorState, Protocol};
+use super::acceptor::AcceptorState;
 use super::cert_status::CertStatus;
 use super::settings::{LoadedTls, Tls};
 use crate::events::{self, log};
@@ -25,19 +25,18 @@ const DAY_SECONDS: i64 = 86_400;
 pub struct CertReloader {
     acceptor: Arc<AcceptorState>,
     tls: Tls,
-    protocol: Protocol,
-    /// Only for reporting expiry.
+    /// Tells when certificates and CAs expire.
     clock: Arc<dyn Clock>,
     status: CertStatus,
-    /// Hash of the content being served.
-    served: u64,
+    /// Hash of the content being served; `None` after a change of the settings.
+    served: Option<u64>,
     /// Hash of content invalid at the last poll; it may still be being written.
     suspect: Option<u64>,
     /// Hash of content invalid at two polls.
     refused: Option<u64>,
     /// The due time of the CRL that was last reported as overdue.
     overdue: Option<i64>,
-    /// The expiry of the CA that was last reported as expired.
+    /// The expiry of the CA that has expired last.
     expired_ca: Option<i64>,
 }
 
@@ -45,7 +44,6 @@ impl CertReloader {
     pub(super) fn new(
         acceptor: Arc<AcceptorState>,
         tls: Tls,
-        protocol: Protocol,
         clock: Arc<dyn Clock>,
         served: u64,
     ) -> Self {
@@ -54,10 +52,9 @@ impl CertReloader {
         let new = Self {
             acceptor,
             tls,
-            protocol,
             clock,
             status,
-            served,
+            served: Some(served),
             suspect: None,
             refused: None,
             overdue: None,
@@ -79,10 +76,17 @@ impl CertReloader {
 
     /// Reads the files, and serves what they hold if that is new and valid.
     fn poll(&mut self) {
+        let acceptor = Arc::clone(&self.acceptor);
+        let settings = acceptor.settings.lock();
+        if *settings != self.tls {
+            self.tls = settings.clone();
+            self.served = None;
+            self.refused = None;
+        }
         self.report_overdue_crl();
-        self.report_expired_ca();
+        self.withdraw_expired_ca();
         let hash = self.tls.fingerprint();
-        if hash == self.served {
+        if self.served == Some(hash) {
             self.suspect = None;
             if self.refused.take().is_some() {
                 metrics::tls_recovered(self.acceptor.listener);
@@ -98,7 +102,7 @@ impl CertReloader {
         if self.refused == Some(hash) {
             return;
         }
-        let error = match self.tls.load(self.protocol) {
+        let error = match self.tls.load(acceptor.protocol) {
             Ok(served) => return self.accept(hash, served),
             Err(error) => error,
         };
@@ -135,17 +139,21 @@ impl CertReloader {
         }
     }
 
-    /// A trust anchor has no dates (RFC 5280 §6.1.1), so an expired CA stays trusted.
-    fn report_expired_ca(&mut self) {
-        let expired = self.acceptor.current.load().ca_not_after.filter(|at| *at < self.now());
+    /// Handshakes check a CA's dates themselves, but open connections need to be told.
+    fn withdraw_expired_ca(&mut self) {
+        let current = self.acceptor.current.load_full();
+        let expired = current.ca_expiries.iter().copied().filter(|at| *at < self.now()).max();
         if let Some(not_after) = expired
             && self.expired_ca != expired
         {
+            // Connections verify their certificates again when this pointer changes.
+            self.acceptor.current.store(Arc::new(LoadedTls::clone(&current)));
             log!(
                 events::TLS_CA_EXPIRED,
                 listener = self.acceptor.listener,
                 not_after,
-                "a CA has expired, but its certificates stay trusted; remove it from the CA file"
+                "a CA has expired, so its certificates are rejected; renew it, or remove it from \
+                 the CA file"
             );
         }
         self.expired_ca = expired;
@@ -159,7 +167,7 @@ impl CertReloader {
     fn accept(&mut self, hash: u64, served: LoadedTls) {
         let not_after = served.not_after;
         self.acceptor.current.store(Arc::new(served));
-        (self.served, self.suspect, self.refused) = (hash, None, None);
+        (self.served, self.suspect, self.refused) = (Some(hash), None, None);
         self.status.serve(not_after);
         self.log_loaded(not_after);
     }

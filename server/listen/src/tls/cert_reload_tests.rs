@@ -11,6 +11,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::*;
 use crate::budget::MemoryBudget;
+use crate::tls::Protocol;
 use crate::tls::pem::provider;
 use crate::tls::test_certs::TestCerts;
 use crate::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, PeerCertificate, San, TlsAcceptor};
@@ -264,7 +265,9 @@ fn expired_ca_is_noticed() {
     fs::write(files.path("ca.pem"), files.ca.pem() + &expired.pem()).unwrap();
     reloader.poll();
     assert_eq!(reloader.expired_ca, None);
+    let before = reloader.acceptor.current.load_full();
     clock.advance(Duration::from_secs(1_000_000_000));
     reloader.poll();
+    assert!(!Arc::ptr_eq(&before, &reloader.acceptor.current.load()), "connections check again");
     assert_eq!(reloader.expired_ca, Some(946_684_800));
 }

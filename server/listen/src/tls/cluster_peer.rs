@@ -45,11 +45,12 @@ impl ClientCertPolicy {
         // Its last valid second; its issuers may have expired by then.
         let at = Duration::from_secs(u64::try_from(not_after).unwrap_or_default());
         let verifier = self.verifier(None).map_err(|error| Error::General(error.to_string()))?;
-        match verifier.verify_client_cert(leaf, intermediates, UnixTime::since_unix_epoch(at)) {
+        let at = UnixTime::since_unix_epoch(at);
+        match verifier.verify(leaf, intermediates, at, at) {
             Err(Error::InvalidCertificate(
                 Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },
             ))
-            | Ok(_) => Ok(()),
+            | Ok(()) => Ok(()),
             Err(error) => Err(error),
         }
     }

@@ -66,7 +66,7 @@ impl PeerCertificate {
             return false;
         };
         let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
-        verifier.verify_client_cert(leaf, intermediates, now).is_ok()
+        verifier.verify(leaf, intermediates, now, now).is_ok()
     }
 
     /// The next expiry in the chain. An unused certificate only costs an extra verification.

@@ -50,28 +50,28 @@ pub struct ClientCertPolicy {
 /// How clients without a certificate are treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Such clients are admitted and counted.
+    /// Such clients may connect, and are counted.
     Request,
     /// Such clients are refused.
     Require,
 }
 
 /// The loaded TLS configuration.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct LoadedTls {
     pub(super) config: Arc<ServerConfig>,
     /// For a cluster node: how it connects to its peers.
     pub(super) client_config: Option<Arc<ClientConfig>>,
     /// Verifies client certificates, if they are requested.
-    pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
+    pub(super) verifier: Option<Arc<PolicyVerifier>>,
     /// The revoked client certificates, if there is a CRL.
     pub(super) revoked: Option<Arc<RevokedCerts>>,
     /// Selects the server certificate.
     pub(super) resolver: Arc<SniResolver>,
     /// The earliest expiry of the certificates in files, in seconds since the UNIX epoch.
     pub(super) not_after: Option<i64>,
-    /// The earliest expiry of the clients' CAs, likewise.
-    pub(super) ca_not_after: Option<i64>,
+    /// The expiry of each of the clients' CAs, likewise.
+    pub(super) ca_expiries: Vec<i64>,
 }
 
 impl Tls {
@@ -116,7 +116,7 @@ impl Tls {
         let verifier = self.clients.as_ref().map(|it| it.verifier(revoked.clone())).transpose()?;
         let builder = match &verifier {
             None => builder.with_no_client_auth(),
-            Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
+            Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier) as _),
         };
         let resolver = Arc::new(SniResolver::new(identities, self.managed.clone()));
         let mut config = builder.with_cert_resolver(Arc::clone(&resolver) as _);
@@ -132,7 +132,7 @@ impl Tls {
             revoked,
             resolver,
             not_after: expiry,
-            ca_not_after: self.clients.as_ref().and_then(|it| earliest_expiry(&it.ca)),
+            ca_expiries: self.clients.as_ref().map(|it| expiries(&it.ca)).unwrap_or_default(),
         })
     }
 
@@ -149,14 +149,10 @@ impl ClientCertPolicy {
     pub(super) fn verifier(
         &self,
         revoked: Option<Arc<RevokedCerts>>,
-    ) -> Result<Arc<dyn ClientCertVerifier>, PemError> {
+    ) -> Result<Arc<PolicyVerifier>, PemError> {
         let trust = pem::trust(&self.ca)?;
-        // rustls needs a root. Without a CA, it is never asked to verify a chain.
-        let roots = if trust.issuers().is_empty() { trust.roots() } else { trust.issuers() };
-        let (roots, subjects) = (Arc::new(roots.clone()), trust.roots().subjects());
-        let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider())
-            .clear_root_hint_subjects()
-            .add_root_hint_subjects(subjects);
+        let roots = Arc::new(trust.roots().clone());
+        let builder = WebPkiClientVerifier::builder_with_provider(roots, pem::provider());
         let builder = match self.auth {
             ClientAuth::Request => builder.allow_unauthenticated(),
             ClientAuth::Require => builder,
@@ -168,8 +164,9 @@ impl ClientCertPolicy {
     }
 }
 
-fn earliest_expiry(path: &Path) -> Option<i64> {
-    pem::certificates(path).ok()?.iter().filter_map(|cert| not_after(path, Some(cert)).ok()).min()
+fn expiries(path: &Path) -> Vec<i64> {
+    let certificates = pem::certificates(path).unwrap_or_default();
+    certificates.iter().filter_map(|cert| not_after(path, Some(cert)).ok()).collect()
 }
 
 fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, PemError> {
@@ -183,11 +180,42 @@ fn not_after(path: &Path, cert: Option<&CertificateDer<'_>>) -> Result<i64, PemE
 
 /// Accepts only certificates that are not revoked and, if SANs are listed, have one of them.
 #[derive(Debug)]
-struct PolicyVerifier {
+pub(super) struct PolicyVerifier {
+    /// Requests certificates and verifies the handshake's signature, but no chain.
     inner: Arc<dyn ClientCertVerifier>,
     trust: Arc<Trust>,
     names: Vec<San>,
     revoked: Option<Arc<RevokedCerts>>,
+}
+
+impl PolicyVerifier {
+    /// Verifies a chain as of `presented_at`, by the CAs that are valid `now`.
+    pub(super) fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        presented_at: UnixTime,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        // The members of a cluster may share one self-signed certificate.
+        if !self.trust.accepts_directly(leaf, PeerRole::Client, presented_at)? {
+            self.trust.verify_by_issuers(now, |issuers| {
+                let builder = WebPkiClientVerifier::builder_with_provider(issuers, pem::provider());
+                let verifier =
+                    builder.build().map_err(|error| Error::General(error.to_string()))?;
+                verifier.verify_client_cert(leaf, intermediates, presented_at).map(drop)
+            })?;
+        }
+        if let Some(revoked) = &self.revoked
+            && intermediates.iter().chain([leaf]).any(|it| revoked.is_revoked(it))
+        {
+            return Err(CertificateError::Revoked.into());
+        }
+        if self.names.is_empty() || san::is_allowed(&self.names, leaf) {
+            return Ok(());
+        }
+        Err(CertificateError::ApplicationVerificationFailure.into())
+    }
 }
 
 impl ClientCertVerifier for PolicyVerifier {
@@ -209,22 +237,8 @@ impl ClientCertVerifier for PolicyVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        // The members of a cluster may share one self-signed certificate.
-        if !self.trust.accepts_directly(end_entity, PeerRole::Client, now)? {
-            if self.trust.issuers().is_empty() {
-                return Err(CertificateError::UnknownIssuer.into());
-            }
-            self.inner.verify_client_cert(end_entity, intermediates, now)?;
-        }
-        if let Some(revoked) = &self.revoked
-            && intermediates.iter().chain([end_entity]).any(|it| revoked.is_revoked(it))
-        {
-            return Err(CertificateError::Revoked.into());
-        }
-        if self.names.is_empty() || san::is_allowed(&self.names, end_entity) {
-            return Ok(ClientCertVerified::assertion());
-        }
-        Err(CertificateError::ApplicationVerificationFailure.into())
+        self.verify(end_entity, intermediates, now, now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

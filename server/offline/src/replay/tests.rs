@@ -118,8 +118,8 @@ fn trusted_proxy_reveals_its_visitors() {
     let report = replay(&by_address(5), None, log());
     assert_eq!(report.denied, 95);
     assert!(report.warnings.concat().contains("100% of the requests come from 10.0.0.1"));
-    let file =
-        by_address(5) + "\nlisteners: {edge: {address: ':8000', trusted_proxies: [10.0.0.0/8]}}";
+    let file = by_address(5)
+        + "\nlisteners: {edge: {address: ':8000', trusted_proxies: [10.0.0.0/8], client_address_from: x_forwarded_for}}";
     assert_eq!(replay(&file, None, log()).limits[0].callers, 100);
 }
 

@@ -84,7 +84,7 @@ impl TrafficTally {
         Some(format!(
             "{}% of the requests come from {origin}, which may be a proxy or a CDN; a limit by \
              address would then count its visitors together; log their own addresses, or log \
-             X-Forwarded-For and set `trusted_proxies`",
+             X-Forwarded-For and set `trusted_proxies` and `client_address_from`",
             requests * 100 / self.requests
         ))
     }

@@ -4,6 +4,7 @@
 //! is cached, so a revocation applies to the next call. Admission grants no permission.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
@@ -23,11 +24,23 @@ pub const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-tollgate-token")
 /// How long the status reports a refusal.
 const WARNING_PERIOD: Duration = Duration::from_secs(5 * 60);
 
+/// A listener's current `anonymous`. Its gates share it, so a reload reaches open connections.
+#[derive(Clone, Debug, Default)]
+pub struct AnonymousSwitch(Arc<AtomicBool>);
+
+impl AnonymousSwitch {
+    /// Sets whether callers without credentials are served, from their next call on.
+    pub fn set(&self, serves_anonymous: bool) {
+        self.0.store(serves_anonymous, Ordering::Relaxed);
+    }
+}
+
 /// The admission check of a listener, or of one of its connections.
 #[derive(Debug)]
 pub struct Gate {
     access: Arc<AccessControl>,
     listener: &'static str,
+    anonymous: AnonymousSwitch,
     edge_tokens: Arc<[HeaderValue]>,
     peer: Option<Peer>,
     certificate: Option<PeerCertificate>,
@@ -48,9 +61,10 @@ impl Gate {
     pub fn new(
         access: Arc<AccessControl>,
         listener: &'static str,
+        anonymous: AnonymousSwitch,
         edge_tokens: Arc<[HeaderValue]>,
     ) -> Arc<Self> {
-        Arc::new(Self { access, listener, edge_tokens, peer: None, certificate: None })
+        Arc::new(Self { access, listener, anonymous, edge_tokens, peer: None, certificate: None })
     }
 
     /// The gate of a connection, which also accepts its client certificate.
@@ -58,10 +72,23 @@ impl Gate {
         Arc::new(Self {
             access: Arc::clone(&self.access),
             listener: self.listener,
+            anonymous: self.anonymous.clone(),
             edge_tokens: Arc::clone(&self.edge_tokens),
             peer: Some(peer),
             certificate: tls.peer_certificate(io, self.access.now()),
         })
+    }
+
+    /// Whether calls need [`Self::admit`] now.
+    #[inline]
+    pub fn is_closed(&self) -> bool {
+        !self.anonymous.0.load(Ordering::Relaxed)
+    }
+
+    /// Whether `token` is a valid admin token. Nothing is logged.
+    pub fn is_valid_token(&self, token: &HeaderValue) -> bool {
+        let token = token.as_bytes();
+        self.access.tokens.find(bearer(token).unwrap_or(token), self.access.now()).is_ok()
     }
 
     /// The token of any call but forward auth.

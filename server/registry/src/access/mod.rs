@@ -39,7 +39,7 @@ use tollgate_telemetry::metrics;
 pub use self::caller::{AccessError, Actor, AuthnError, Caller, ForbiddenError};
 pub use self::cluster_tokens::ClusterTokens;
 use self::denial_throttle::{DenialCounts, DenialThrottle};
-pub use self::gate::{Gate, TOKEN_HEADER};
+pub use self::gate::{AnonymousSwitch, Gate, TOKEN_HEADER};
 use self::sessions::Sessions;
 pub use self::sessions::{LINK_TTL, SESSION_COOKIE, SESSION_HEADER, SESSION_TTL, SessionSecret};
 pub use self::sign_in::{SignIn, SignInError};

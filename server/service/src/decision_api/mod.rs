@@ -28,7 +28,7 @@ use tollgate_proto::v1::subject::Kind;
 use tollgate_proto::v1::{
     self, CheckRequest, CheckResponse, CheckResult, ParsedSubject, PeekRequest, Subject, Verdict,
 };
-use tollgate_registry::access::{AccessControl, Caller, Gate};
+use tollgate_registry::access::{AccessControl, AnonymousSwitch, Caller, Gate};
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
@@ -104,8 +104,8 @@ impl DecisionApi {
     }
 
     /// The gate that closes this adapter's listener.
-    pub fn gate(&self, edge_tokens: Arc<[HeaderValue]>) -> Arc<Gate> {
-        Gate::new(Arc::clone(&self.shared.access), self.listener.listener, edge_tokens)
+    pub fn gate(&self, anonymous: AnonymousSwitch, edge_tokens: Arc<[HeaderValue]>) -> Arc<Gate> {
+        Gate::new(Arc::clone(&self.shared.access), self.listener.listener, anonymous, edge_tokens)
     }
 
     /// `CheckRequest`.

@@ -58,7 +58,7 @@ struct Handlers {
     bodies: Rc<OpenBodies>,
     /// The address of a connection without other credentials.
     origin: Option<Origin>,
-    /// Absent if anonymous callers are served.
+    /// Absent if anonymous callers are always served.
     gate: Option<Arc<Gate>>,
 }
 
@@ -99,6 +99,7 @@ impl Calls {
         }
         let mut verified = None;
         if let Some(gate) = &handlers.gate
+            && gate.is_closed()
             && let Some(response) = refusal(gate, &call.head, &mut verified)
         {
             return handlers.send(call.responder, response);

@@ -89,7 +89,7 @@ impl Default for Http2Bounds {
 pub struct GrpcServer {
     /// The services.
     pub router: Router,
-    /// Absent if anonymous callers are served.
+    /// Absent if anonymous callers are always served.
     pub gate: Option<Arc<Gate>>,
     /// The bounds of each connection.
     pub bounds: Http2Bounds,

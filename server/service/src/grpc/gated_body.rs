@@ -14,7 +14,7 @@ use tonic::codegen::StdError;
 
 use crate::decision_api::DecisionApiError;
 
-/// The request body of a stream on a closed listener.
+/// The request body of a stream on a listener that is closed, or that a reload may close.
 pub(super) struct GatedBody<B> {
     pub(super) body: B,
     pub(super) gate: Arc<Gate>,
@@ -31,6 +31,9 @@ impl<B: Body<Error: Into<StdError>> + Unpin> Body for GatedBody<B> {
     ) -> Poll<Option<Result<Frame<B::Data>, StdError>>> {
         let this = self.get_mut();
         let frame = ready!(Pin::new(&mut this.body).poll_frame(cx));
+        if !this.gate.is_closed() {
+            return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
+        }
         Poll::Ready(frame.map(|frame| match this.gate.admit(this.token.as_ref()) {
             Ok(_) => frame.map_err(Into::into),
             Err(error) => Err(Status::from(DecisionApiError::from(error)).into()),

@@ -22,8 +22,8 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::statistics::Stopwatch;
 use tollgate_telemetry::trace::ContextSource;
 
-use super::DecisionApiHttp;
 use super::connection::{Body, BodyError, Handler, HttpServer};
+use super::{DecisionApiHttp, web_page};
 use crate::authorize::{HttpAuthz, ProxyKind};
 use crate::call_info::CallInfo;
 use crate::codes;
@@ -47,18 +47,21 @@ pub struct DecideHttp {
     pub authorize: HttpAuthz,
     /// The proxies allowed to use forward auth.
     pub proxies: Arc<[IpNet]>,
-    /// Absent if anonymous callers are served.
-    pub gate: Option<Arc<Gate>>,
+    /// Admits callers while the listener is closed.
+    pub gate: Arc<Gate>,
 }
 
 impl Handler for DecideHttp {
     fn connect(&mut self, tls: &TlsAcceptor, io: &MaybeTlsStream, peer: Peer) {
-        self.gate = self.gate.take().map(|gate| gate.for_connection(tls, io, peer));
+        self.gate = self.gate.for_connection(tls, io, peer);
     }
 
     async fn handle(&self, mut head: Parts, body: Body) -> FullResponse {
-        if let Some(gate) = &self.gate
-            && let Some(response) = refusal(gate, &mut head)
+        if let Some(response) = self.refuse_web_page(&head) {
+            return response;
+        }
+        if self.gate.is_closed()
+            && let Some(response) = refusal(&self.gate, &mut head)
         {
             return response;
         }
@@ -139,6 +142,30 @@ impl DecideHttp {
     fn is_proxy(&self, head: &Parts) -> bool {
         let Some(Peer::Address(address)) = head.extensions.get() else { return false };
         self.proxies.iter().any(|proxy| network_contains(proxy, address.ip()))
+    }
+
+    /// Refuses a call that a web page has made a browser send. The browser's address and client
+    /// certificate say nothing about the page, so only a token admits it.
+    fn refuse_web_page(&self, head: &Parts) -> Option<FullResponse> {
+        let path = head.uri.path();
+        let is_from_page = match ProxyKind::from_path(path) {
+            // Other peers are refused anyway.
+            Some(_) => web_page::is_posing_as_proxy(head) && self.is_proxy(head),
+            None if web_page::has_browser_headers(head) => {
+                let is_passed_on = self.is_proxy(head) && web_page::is_passed_on(head);
+                !is_passed_on && !matches!(path, "/healthcheck" | openapi::PATH)
+            }
+            None => false,
+        };
+        if !is_from_page
+            || Gate::token(&head.headers).is_some_and(|it| self.gate.is_valid_token(it))
+        {
+            return None;
+        }
+        let message = "a web page cannot call this listener without an admin token";
+        let log = || self.decision_api.access().log_forbidden(None, "http", &message);
+        call_peer::sync_scope(head.extensions.get().copied(), log);
+        Some(respond::error(codes::PERMISSION_DENIED, message))
     }
 
     fn refuse_peer(&self, head: &Parts) -> FullResponse {

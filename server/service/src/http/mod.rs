@@ -8,6 +8,7 @@ mod decide;
 pub mod detect_timeout;
 mod http1_only;
 mod v1;
+pub mod web_page;
 
 pub use crate::respond::FullResponse;
 pub use connection::{Body, Handler, Http1Bounds, HttpServer};

@@ -32,7 +32,8 @@ fn check_attributes(span: &Span, expected: &[(&str, &str)]) -> anyhow::Result<()
 #[tokio::test]
 async fn spans_follow_the_http_conventions() -> anyhow::Result<()> {
     let (receiver, upstream) = (Receiver::start(None).await?, Upstream::start().await?);
-    let node = node(&receiver, "grpc").edge("trusted_proxies: [127.0.0.1]");
+    let node = node(&receiver, "grpc")
+        .edge("trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for");
     let node = node.sections(&sections(&upstream)).start().await?;
     let (edge, headers) = (node.edge_addr()?, [("x-forwarded-proto", "https")]);
     http::get(edge, &format!("/items/1?key={SECRET}"), &headers).await?;
@@ -99,9 +100,11 @@ async fn flags_and_state_reach_every_leg() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn only_trusted_flags_start_traces() -> anyhow::Result<()> {
-    for (edge, trusts_clients, is_sampled) in
-        [("", "", false), ("trusted_proxies: [127.0.0.1]", "", true), ("", "true", true)]
-    {
+    for (edge, trusts_clients, is_sampled) in [
+        ("", "", false),
+        ("trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for", "", true),
+        ("", "true", true),
+    ] {
         let (receiver, upstream) = (Receiver::start(None).await?, Upstream::start().await?);
         let node = node(&receiver, "grpc").env("OTEL_TRACES_SAMPLER", "parentbased_always_off");
         let node = node.env("TOLLGATE_TRUST_CLIENT_SAMPLING", trusts_clients).edge(edge);
