@@ -39,6 +39,7 @@ limits:
   rate: {{by: [ip], rate: 1000000000/s}}
   slots: {{by: [ip], concurrent: 1000000}}
 route_defaults: {{auth: none}}
+authorization: {{path_suffixes: false}}
 routes:
   - {{id: a, match: {{path: /rate/*}}, upstream: origin, limits: [rate]}}
   - {{id: b, match: {{path: /slots/*}}, upstream: origin, limits: [slots]}}

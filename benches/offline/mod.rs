@@ -27,6 +27,7 @@ limits:
   visitor: {by: [ip], rate: 60/min}
   login: {by: [ip], limit: 5, window: 15m, algorithm: sliding_window}
   plan: {by: [client], limit: 1000, window: month, metered: true}
+authorization: {path_suffixes: false}
 routes:
   - {id: shop, auth: none, limits: [visitor], upstream: shop}
   - {id: login, match: {path: /login}, auth: none, limits: [visitor, login], upstream: shop}

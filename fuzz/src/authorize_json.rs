@@ -28,6 +28,7 @@ providers: {keys: {api_key: {}}}
 limits:
   slots: {concurrent: 2}
   rows: {by: ["body:/name"], limit: 100, window: 60s}
+authorization: {path_suffixes: false}
 routes:
   - {id: own, match: {path: /own}, auth: keys}
   - id: open

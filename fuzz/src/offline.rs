@@ -26,6 +26,7 @@ limits:
   tenant: {by: ['header:x-tenant'], limit: 3, window: month, metered: true}
   slots: {concurrent: 1, wait: 2s}
   tokens: {limit: 100, window: 1h}
+authorization: {path_suffixes: false}
 routes:
   - {id: api, auth: keys, limits: [plan, tenant], upstream: shop}
   - {id: open, match: {path: /open/*}, auth: none, limits: [visitor, slots]}

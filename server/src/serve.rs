@@ -113,11 +113,17 @@ fn load(file: &Path) -> Result<(LoadedConfig, String), CliError> {
 /// Runs a loaded file in its role.
 fn run(loaded: LoadedConfig, check_command: String) -> CliResult {
     let components = loaded.role.components(&loaded.config, loaded.member.as_deref());
+    let log_format = loaded.config.telemetry.log_format;
     if let Err(report) = loaded.config.require(components) {
-        return Err(refuse(&report, loaded.config.telemetry.log_format, check_command));
+        return Err(refuse(&report, log_format, check_command));
     }
     let events = log::init(&loaded.config.telemetry);
-    exit_status(node::run(loaded, Greeting::Quiet, events), check_command)
+    let result = node::run(loaded, Greeting::Quiet, events);
+    // Some errors of a file show only beside the node's data.
+    if let Some(report) = result.as_ref().err().and_then(anyhow::Error::downcast_ref::<Report>) {
+        return Err(refuse(report, log_format, check_command));
+    }
+    exit_status(result, check_command)
 }
 
 /// The log format that an invalid file asks for. A pipe is not opened, since that could block.

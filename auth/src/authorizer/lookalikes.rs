@@ -147,7 +147,7 @@ impl Authorizer {
                 // The log then names the route whose guard has failed.
                 verdict.route = Some(&route.id);
                 let is_guess = cause == Cause::UnreadForm && denial.kind != DenialKind::Unavailable;
-                // Only the rules of its own route, and of those that it covers, get the body.
+                // Only the rules of its own route get the body.
                 let is_unread = denial.reason == reasons::VALUE_UNAVAILABLE.name()
                     && (cause != Cause::Ordinary || request.method == "HEAD");
                 return verdict.deny(if is_guess && !denial.is_wrong_key || is_unread {
@@ -177,7 +177,7 @@ fn add_guards(
     if cause >= Cause::Spelling && route.edge_guards.has_edit_beyond(guards) {
         return Err(cause.refusal());
     }
-    // Otherwise an unreadable body would skip the limits of a covered route.
+    // Otherwise an unreadable body would skip the limits of the other route.
     for limit in route.limits.iter().filter(|it| !it.is_shadow && request.method != "HEAD") {
         limit.all_expressions().try_for_each(|it| it.check_request(read)).map_err(|it| *it)?;
     }

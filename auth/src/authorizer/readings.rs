@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use tollgate_core::mcp;
 use tollgate_core::method_override::{self, Form};
 use tollgate_core::request_body::FORM_METHODS_KEY;
-use tollgate_core::route::{HeaderLookup as _, Lookalike, Match, Resemblance, RouteRequest};
+use tollgate_core::route::{HeaderLookup as _, Lookalike, Match, RouteRequest};
 
 use super::ROUTE_KEY;
 use super::table::{Route, RuleTable, UNNAMED_METHOD};
@@ -30,8 +30,8 @@ pub(super) struct Reading<'a> {
 /// Why a request has a reading. Of two causes, the later one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
-    /// An ordinary request has it: it is a `HEAD`, or matches a covered route. The reading never
-    /// changes the bill, and a guard that cannot be added is left to `check`.
+    /// An ordinary request has it: it is a `HEAD`, or its path has a suffix. The reading never
+    /// changes the bill. A file is invalid if `HEAD` would lose a guard that cannot be added.
     Ordinary,
     /// The request's spelling, or its method override.
     Spelling,
@@ -91,13 +91,11 @@ impl RuleTable {
                 Some(matcher) => {
                     self.lookalikes.find(&read, matcher).ok_or_else(|| cause.refusal())?
                 }
-                None => SmallVec::from([Lookalike {
-                    route: own.index,
-                    path: None,
-                    resemblance: Resemblance::Exact,
-                }]),
+                None => {
+                    SmallVec::from([Lookalike { route: own.index, path: None, is_exact: true }])
+                }
             };
-            for Lookalike { route, path, resemblance } in found {
+            for Lookalike { route, path, is_exact } in found {
                 let route = &*self.by_index[route];
                 if route.terms.reads_mcp_header && has_malformed_mcp_header(request) {
                     return Err(Cause::Spelling.refusal());
@@ -108,7 +106,7 @@ impl RuleTable {
                     readings.push(Reading { route, method, target, cause: Cause::Ordinary });
                 }
                 let respelled = cause.max(Cause::Spelling);
-                let cause = if resemblance == Resemblance::Spelling { respelled } else { cause };
+                let cause = if is_exact { cause } else { respelled };
                 let may_differ = match route.id == own.id {
                     true if cause == Cause::Ordinary
                         && method != sent.method

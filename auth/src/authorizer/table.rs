@@ -7,7 +7,7 @@ use std::sync::Arc;
 use foldhash::{HashMap, HashSet};
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::{
-    CoveredRoute, Lookalikes, Match, Overlap, Routes, Spellings, UnreachableRoute,
+    Lookalikes, Match, Overlap, Rivals, Routes, Spellings, UnreachableRoute,
 };
 
 use super::Rule;
@@ -158,9 +158,14 @@ impl RuleTable {
         Some(names)
     }
 
-    /// The routes that other routes cover.
-    pub fn covered(&self) -> &[CoveredRoute] {
-        self.lookalikes.covered()
+    /// Compares the routes with each other.
+    pub fn rivals(&self) -> Rivals<'_> {
+        self.lookalikes.rivals()
+    }
+
+    /// Whether an expression or a provider's service judges the route's requests by their method.
+    pub fn judges_method(&self, id: &str) -> bool {
+        self.by_id.get(id).is_some_and(|it| it.terms.reads_method)
     }
 
     /// Whether the route takes `POST`, and another method can change the decision.

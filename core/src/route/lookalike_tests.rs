@@ -1,4 +1,4 @@
-//! Tests of lookalikes, covered routes, priorities and parameters within a segment.
+//! Tests of lookalikes, rivals, priorities and parameters within a segment.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -76,6 +76,18 @@ fn each_repeated_value_has_its_route() {
     assert_eq!(others(&table([conditional]), SUFFIXES, "/?do=drop&do=list"), None);
 }
 
+/// The routes that take all `GET` requests of the last one; none if it keeps some.
+fn winners(all: &[Match]) -> Vec<usize> {
+    let lookalikes = Lookalikes::new(&table(all.to_vec()), SUFFIXES);
+    let mut rivals = lookalikes.rivals();
+    let entry = rivals.ranks().find(|it| rivals.route(*it) == all.len() - 1).unwrap();
+    let reach = Reach { entry, method: "GET" };
+    match rivals.shared(reach, reach, &rivals.neighbours(entry)) {
+        Shared::TakenBy(entries) => entries.iter().map(|it| rivals.route(*it)).collect(),
+        Shared::Request(_) => Vec::new(),
+    }
+}
+
 #[test]
 fn covered_routes_are_found() {
     for (first, priority, second, expected) in [
@@ -91,27 +103,14 @@ fn covered_routes_are_found() {
         ("/api/:id(int)", 0, "~/api/[0-9a-f]+", false),
         ("/api/*", -1, "~/api/.*/admin", false),
     ] {
-        let routes = table([Match { priority, ..path(first) }, path(second)]);
-        let expected = expected.then_some(CoveredRoute { route: 1, by: 0, cover: Cover::Wider });
-        let found = Lookalikes::new(&routes, SUFFIXES);
-        assert_eq!(found.covered(), expected.as_slice(), "{first} {second}");
+        let found = winners(&[Match { priority, ..path(first) }, path(second)]);
+        assert_eq!(found == [0], expected, "{first} {second}");
     }
-    let routes = table(["/api/*", "~/api/.*/admin", "/api/open/*"].map(path));
-    assert_eq!(others(&routes, SUFFIXES, "/api/shop/admin"), Some(vec![1]));
-    assert_eq!(others(&routes, SUFFIXES, "/api/open/admin"), Some(vec![]));
-    let covers = |all: &[Match]| {
-        let found = Lookalikes::new(&table(all.to_vec()), SUFFIXES);
-        Vec::from_iter(found.covered().iter().map(|it| it.cover))
-    };
-    assert_eq!(covers(&["/v1/*", "/v2/*", "~/v[12]/admin"].map(path)), [Cover::Wider; 2]);
-    assert_eq!(covers(&["/a", "/b", "~/[ab]"].map(path)), [Cover::Narrower; 2]);
-    assert_eq!(covers(&["/api/*", "~.*/admin"].map(path)), [Cover::Partial]);
-    let methods =
-        |all: &str| Match { methods: all.split(' ').map(Into::into).collect(), ..path("/") };
-    assert_eq!(covers(&["GET", "PUT", "GET PUT"].map(methods)), [Cover::Narrower; 2]);
+    assert_eq!(winners(&["/v1/*", "/v2/*", "~/v[12]/admin"].map(path)), [0, 1]);
     let condition = |text| Condition { name: "do".into(), value: ValueMatch::parse(text).unwrap() };
     let query = |text| Match { query: vec![condition(text)], ..path("/") };
-    assert_eq!(covers(&["*", "drop"].map(query)), [Cover::Wider]);
+    assert_eq!(winners(&["*", "drop"].map(query)), [0]);
+    assert!(winners(&["list", "drop"].map(query)).is_empty());
     assert!(path(r"~\.php$").path.is_impossible() && !path("~.*a.{30}").path.is_impossible());
 }
 
@@ -135,6 +134,32 @@ fn parameters_stand_within_a_segment() {
 }
 
 proptest! {
+    /// The model tries every short path.
+    #[test]
+    fn rivals_find_each_shared_path(
+        patterns in proptest::sample::subsequence(
+            &["/a", "/a/*", "/:x", "/:x/b", "/a/:y", "/:x/b/*", "/b/a/*", "~.*/b", "~/[ab]/a.*", "/*"][..],
+            2..6,
+        ),
+    ) {
+        let routes = table(patterns.iter().map(|it| path(it)));
+        let lookalikes = Lookalikes::new(&routes, SUFFIXES);
+        let mut rivals = lookalikes.rivals();
+        let steps = ["", "/a", "/b", "/c"];
+        for at in 1..64 {
+            let sent = [steps[at / 16], steps[at / 4 % 4], steps[at % 4]].concat();
+            let is_match = |it: &usize| rivals.matcher(*it).path.matches(&sent);
+            let matching: Vec<_> = rivals.ranks().filter(is_match).collect();
+            for later in matching.iter().skip(1) {
+                let mut among = rivals.neighbours(*later);
+                prop_assert!(among.contains(&matching[0]));
+                among.retain(|it| *it < matching[0]);
+                let [one, other] = [matching[0], *later].map(|entry| Reach { entry, method: "GET" });
+                prop_assert!(matches!(rivals.shared(one, other, &among), Shared::Request(_)));
+            }
+        }
+    }
+
     /// The model is a router that ignores case. The search must also not be skipped.
     #[test]
     fn lookalikes_include_the_upstreams_choice(

@@ -8,7 +8,6 @@ use std::collections::HashMap;
 use smallvec::SmallVec;
 
 use super::condition::Fit;
-use super::covered::CoveredRoute;
 use super::pattern::{Pattern, segments};
 use super::spellings::{Spellings, lower_case};
 use super::{HostPattern, Match, PathPattern, RouteRequest, Routes};
@@ -23,7 +22,6 @@ pub struct Lookalikes {
     by_first: HashMap<Box<str>, Vec<usize>>,
     /// Indices of all other entries.
     others: Vec<usize>,
-    pub(super) covered: Vec<CoveredRoute>,
 }
 
 #[derive(Clone, Debug)]
@@ -32,8 +30,6 @@ pub(super) struct Entry {
     pub(super) host: Option<HostPattern>,
     pub(super) matcher: Match,
     pub(super) lenient_path: PathPattern,
-    /// The later entries that this one covers.
-    pub(super) covers: Vec<usize>,
     /// The next entry whose path differs at most in case, if any of those differ.
     pub(super) twin: Option<usize>,
 }
@@ -45,19 +41,8 @@ pub struct Lookalike {
     pub route: usize,
     /// The request's path as this route spells it, if it does not match as it is.
     pub path: Option<String>,
-    /// How the request resembles the route.
-    pub resemblance: Resemblance,
-}
-
-/// How a request resembles a route.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Resemblance {
-    /// The request matches, however it is read.
-    Exact,
-    /// The request or another spelling matches, but another route covers this one.
-    Covered,
-    /// Another spelling of the request matches.
-    Spelling,
+    /// Whether the request matches however it is read, and not only in another spelling.
+    pub is_exact: bool,
 }
 
 /// A path that an upstream may route, and the same as lenient patterns expect it.
@@ -81,12 +66,10 @@ impl Lookalikes {
                 host: host.cloned(),
                 matcher: Match { hosts: Vec::new(), ..matcher.clone() },
                 lenient_path,
-                covers: Vec::new(),
                 twin: None,
             });
         }
         all.link_twins();
-        all.find_covered();
         all
     }
 
@@ -106,16 +89,8 @@ impl Lookalikes {
         for index in self.candidates(&stems) {
             let entry = &self.entries[index];
             let Some(one) = self.resemble(entry, request, &stems) else { continue };
-            let is_last = one.resemblance == Resemblance::Exact;
+            let is_last = one.is_exact;
             found.push(one);
-            for covered in entry.covers.iter().map(|index| &self.entries[*index]) {
-                let Some(one) = self.resemble(covered, request, &stems) else { continue };
-                let is_exact = one.resemblance == Resemblance::Exact;
-                found.push(Lookalike { resemblance: Resemblance::Covered, ..one });
-                if is_exact {
-                    break;
-                }
-            }
             if is_last {
                 let twins = self.twins(entry).filter_map(|it| self.resemble(it, request, &stems));
                 found.extend(twins.filter(|twin| twin.path.is_some()));
@@ -127,11 +102,6 @@ impl Lookalikes {
 
     pub(super) fn twins<'a>(&'a self, entry: &'a Entry) -> impl Iterator<Item = &'a Entry> {
         std::iter::successors(Some(entry), |entry| self.entries.get(entry.twin?)).skip(1)
-    }
-
-    /// The entries that may match a path, by precedence.
-    pub(super) fn candidates_for(&self, path: &str) -> SmallVec<usize, 16> {
-        self.candidates(&[self.stem(path)])
     }
 
     fn candidates(&self, stems: &[Stem<'_>]) -> SmallVec<usize, 16> {
@@ -171,12 +141,12 @@ impl Lookalikes {
         let headers = matcher.headers.iter().map(|it| it.header_fit(request.headers, folds_case));
         let cookies = matcher.cookies.iter().map(|it| it.cookie_fit(&line(), folds_case));
         let query = matcher.query.iter().map(|it| it.query_fit(request.query, folds_case));
-        let resemblance = match headers.chain(cookies).chain(query).min() {
+        let is_exact = match headers.chain(cookies).chain(query).min() {
             Some(Fit::Never) => return None,
-            Some(Fit::Always) | None if path.is_none() => Resemblance::Exact,
-            _ => Resemblance::Spelling,
+            Some(Fit::Always) | None => path.is_none(),
+            Some(Fit::Sometimes) => false,
         };
-        Some(Lookalike { route: entry.route, path, resemblance })
+        Some(Lookalike { route: entry.route, path, is_exact })
     }
 
     /// The stem as the entry spells it, if it matches leniently.

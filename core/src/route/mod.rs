@@ -6,13 +6,13 @@
 
 mod anchored_regex;
 mod condition;
-mod covered;
 mod host;
 mod lookalikes;
 mod overlaps;
 mod path_forms;
 mod path_set;
 mod pattern;
+mod rivals;
 mod segment;
 mod spellings;
 mod table;
@@ -26,11 +26,11 @@ use ipnet::IpNet;
 
 pub use self::anchored_regex::AnchoredRegex;
 pub use self::condition::{Condition, HeaderLookup, ValueMatch, cookie};
-pub use self::covered::{Cover, CoveredRoute};
 pub use self::host::{HostPattern, normalize_host};
-pub use self::lookalikes::{Lookalike, Lookalikes, Resemblance};
+pub use self::lookalikes::{Lookalike, Lookalikes};
 pub use self::overlaps::Overlap;
 pub use self::pattern::{PathPattern, PatternError};
+pub use self::rivals::{Reach, Relation, Rivals, SampleRequest, Shared};
 pub use self::spellings::{Spellings, lower_case};
 pub use self::table::{Routes, UnreachableRoute};
 use crate::path::PathOptions;

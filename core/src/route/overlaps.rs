@@ -21,7 +21,7 @@ pub struct Overlap {
 }
 
 /// A path pattern that is quick to compare: a number for each literal, and 0 for any segment.
-struct Outline {
+pub(super) struct Outline {
     segments: Vec<usize>,
     is_prefix: bool,
 }
@@ -34,9 +34,7 @@ impl Lookalikes {
         count: usize,
         is_stricter: &dyn Fn(usize, usize) -> bool,
     ) -> Vec<Overlap> {
-        let mut numbers = HashMap::new();
-        let outlines: Vec<_> =
-            self.entries.iter().map(|it| Outline::new(it, &mut numbers)).collect();
+        let outlines = Outline::of_all(&self.entries);
         let has_methods = self.entries.iter().any(|it| !it.matcher.methods.is_empty());
         let mut overlaps = vec![Overlap::default(); count];
         for (index, entry) in self.entries.iter().enumerate() {
@@ -46,10 +44,7 @@ impl Lookalikes {
             let own = &outlines[index];
             let earlier = outlines[..index].iter().zip(&self.entries);
             let earlier = earlier.filter(|(outline, _)| outline.intersects(own)).map(|(_, it)| it);
-            let rivals = earlier
-                .chain([entry])
-                .filter(|it| share_host(it, entry))
-                .flat_map(|it| it.covers.iter().map(|index| &self.entries[*index]).chain([it]));
+            let rivals = earlier.chain([entry]).filter(|it| share_host(it, entry));
             for (seen, rival) in rivals.chain(self.twins(entry)).enumerate() {
                 if seen == RIVALS_MAX {
                     *overlap = Overlap { by_spelling: true, by_method: has_methods };
@@ -90,6 +85,11 @@ impl Lookalikes {
 }
 
 impl Outline {
+    pub(super) fn of_all(entries: &[Entry]) -> Vec<Self> {
+        let mut numbers = HashMap::new();
+        entries.iter().map(|it| Self::new(it, &mut numbers)).collect()
+    }
+
     fn new<'a>(entry: &'a Entry, numbers: &mut HashMap<&'a str, usize>) -> Self {
         let Pattern::Segments { segments, is_prefix } = &entry.lenient_path.0 else {
             return Self { segments: Vec::new(), is_prefix: true };
@@ -104,7 +104,7 @@ impl Outline {
         Self { segments: segments.iter().map(number).collect(), is_prefix: *is_prefix }
     }
 
-    fn intersects(&self, other: &Self) -> bool {
+    pub(super) fn intersects(&self, other: &Self) -> bool {
         let reaches =
             |one: &Self, other: &Self| one.is_prefix || one.segments.len() >= other.segments.len();
         let mut both = self.segments.iter().zip(&other.segments);
@@ -114,11 +114,11 @@ impl Outline {
     }
 }
 
-pub(super) fn share_method(one: &Match, other: &Match) -> bool {
+fn share_method(one: &Match, other: &Match) -> bool {
     one.methods.is_empty() || one.methods.iter().any(|method| other.matches_method(method))
 }
 
-fn share_host(one: &Entry, other: &Entry) -> bool {
+pub(super) fn share_host(one: &Entry, other: &Entry) -> bool {
     includes_host(one.host.as_ref(), other.host.as_ref())
         || includes_host(other.host.as_ref(), one.host.as_ref())
 }

@@ -65,7 +65,7 @@ impl Kind {
         }
     }
 
-    fn regex(self) -> &'static str {
+    pub(super) fn regex(self) -> &'static str {
         match self {
             Self::Any | Self::LikeInt | Self::SuffixedInt | Self::LikeUuid => "[^/]+",
             Self::Int => "[0-9]{1,19}",

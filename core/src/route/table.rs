@@ -192,7 +192,7 @@ fn host_routes(route: usize, matcher: &Match) -> Vec<HostRoute> {
 }
 
 /// Finds a duplicate: a route whose requests all go to another with the same host and path. See
-/// [`CoveredRoute`](super::CoveredRoute) for different paths.
+/// [`Rivals`](super::Rivals) for different paths.
 fn check_reachable<T>(
     routes: &[(Match, T)],
     entries: &[HostRoute],

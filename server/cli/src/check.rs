@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tollgate_admin_api::op;
-use tollgate_admin_api::view::Dependencies;
+use tollgate_admin_api::view::{Dependencies, DependencyRow};
 use tollgate_config::stranded::Finding;
 use tollgate_config::{
     FileKind, InspectHost, Issue, Issues, Report, Summary, annotate, check, ratelimit,
@@ -128,17 +128,19 @@ pub(super) fn run(
 }
 
 /// Reports the data that a file would strand, and adds warnings for data that is stranded already.
+/// Lost credits are always an error, because a node that has no baseline does not start with them.
 fn find_stranded(path: &str, summary: &mut Summary, stored: &Dependencies) -> Option<Report> {
     let mut file = summary.definitions.take()?;
     file.has_tiers |= stored.has_tiers;
-    let issues = |is_stranded: bool| {
-        let rows = stored.dependencies.iter().filter(|row| row.stranded == is_stranded);
+    let is_error = |row: &DependencyRow| !row.stranded || file.lost_credits(&row.on).is_some();
+    let issues = |are_errors: bool| {
+        let rows = stored.dependencies.iter().filter(|row| is_error(row) == are_errors);
         let findings = Finding::collect(rows, |on| file.unconfirmed_lack(on));
         findings.into_iter().map(|finding| Issue::with_file(path, finding.to_string()))
     };
-    summary.notes.extend(issues(true));
+    summary.notes.extend(issues(false));
     let mut errors = Issues::default();
-    for issue in issues(false) {
+    for issue in issues(true) {
         errors.push(issue);
     }
     if stored.more {

@@ -71,6 +71,8 @@ pub struct Authorization {
     pub retired_limits: Arc<[String]>,
     /// The former names of limits, tiers and providers.
     pub renames: Arc<Renames>,
+    /// The routes of included files without which a laxer route would get their requests.
+    pub included_guards: Vec<IncludedGuard>,
     /// Files that keys were read from.
     pub files: Vec<PathBuf>,
 }
@@ -83,6 +85,15 @@ impl Authorization {
             .map(|it| (self.renames.providers.stored(&it.name).into(), it.issuer.clone()))
             .collect()
     }
+}
+
+/// A route that guards requests, and the included file that has it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub struct IncludedGuard {
+    /// The file.
+    pub file: PathBuf,
+    /// The route's ID.
+    pub route: String,
 }
 
 /// How many invalid API keys an address may send before it is throttled.

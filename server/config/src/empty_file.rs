@@ -1,8 +1,7 @@
 //! Files without content, as a failed command, a full disk or a crash leaves them.
 //!
-//! A process starts with them and warns, but a reload refuses a file that has become empty. Included
-//! files and those of limits, keys and certificates are not examined here: they are invalid when
-//! empty.
+//! No process starts or reloads with one. Included files and those of limits, keys and certificates
+//! are not examined here: they are invalid when empty.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +18,7 @@ pub enum EmptyFile {
 }
 
 impl EmptyFile {
-    /// The error or warning.
+    /// The error.
     pub fn issue(&self) -> Issue {
         match self {
             Self::Config(source) => Issue::with_file(source, "the file has no settings").with_help(

@@ -65,7 +65,7 @@ pub use self::cluster::Cluster;
 pub use self::document::{Document, KeyPath};
 pub use self::empty_file::EmptyFile;
 pub use self::exposure::{Remedy, SERVES_NOBODY};
-pub use self::include::{included_paths, matches_pattern};
+pub use self::include::{Included, included_paths, matches_pattern};
 pub use self::listeners::{EdgeConnectionConfig, EdgeListenerConfig, Listeners, LogTarget};
 pub use self::named_limits::distinct_limits;
 pub use self::offline::{decode_file, decode_text};
@@ -133,10 +133,10 @@ pub struct Config {
     pub warnings: Vec<Issue>,
     /// Warnings about listeners, members and agents, which a process may also find for itself.
     pub deployment_warnings: Vec<Issue>,
-    /// This file or those that it refers to, if they have no content.
+    /// This file or those that it refers to, if they have no content. [`Config::require`] fails.
     pub empty_files: Vec<EmptyFile>,
-    /// The IDs of the routes with `allow_from: []`.
-    pub empty_allow_lists: Vec<String>,
+    /// The files that this one includes.
+    pub included: Included,
     /// References without a value. A process must call [`Config::require`] before it serves.
     pub unresolved: Vec<UnresolvedReference>,
     /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.
@@ -260,9 +260,10 @@ impl Config {
 
     /// Serves `check` and all processes, so they have the same diagnostics, without secrets.
     fn from_document(document: &mut Document, base_dir: &Path) -> Result<Self, Report> {
-        let include_warnings =
+        let (included, include_warnings) =
             include::expand(document, base_dir).map_err(snippet::redact_report)?;
         let mut config = validate::config(document, base_dir).map_err(snippet::redact_report)?;
+        config.included = included;
         config.warnings.splice(..0, include_warnings);
         config.empty_files = empty_file::find(document, &config.referenced_files);
         config.warnings = snippet::redact(&config.warnings);
@@ -314,7 +315,6 @@ impl Config {
         ratelimit::warn_of_bounds(&loaded.domains, &self.bounds, &mut unreachable);
         loaded.notes.extend(unreachable.into_warnings());
         loaded.notes.extend(self.warnings.iter().cloned());
-        loaded.notes.extend(self.empty_files.iter().map(EmptyFile::issue));
         Ok(loaded)
     }
 

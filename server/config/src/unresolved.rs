@@ -29,9 +29,12 @@ impl Config {
     /// Checks that a process with these components has every value that it uses.
     ///
     /// # Errors
-    /// The references that it needs and that could not be read.
+    /// The references that it needs and that could not be read, and the files that are empty.
     pub fn require(&self, components: &[Component]) -> Result<(), Report> {
         let mut issues = Issues::default();
+        for file in &self.empty_files {
+            issues.push(file.issue());
+        }
         for one in self.unresolved.iter().filter(|one| components.contains(&one.needed_by)) {
             issues.push_once(one.issue.clone());
         }

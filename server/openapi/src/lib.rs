@@ -36,6 +36,12 @@ use self::route::Routes;
 use self::route_file::RouteFile;
 pub use self::target::parse_base_path;
 
+/// The keys of `authorization` that routes can require, each with what it says of an upstream.
+const READINGS: [(&str, &str); 2] = [
+    ("path_suffixes", "reads /admin.json as /admin"),
+    ("form_methods", "takes the method from a form's `_method`"),
+];
+
 /// A file's name and content.
 #[derive(Clone, Copy, Debug)]
 pub struct File<'a> {
@@ -50,7 +56,7 @@ pub struct File<'a> {
 pub struct Imported {
     /// The file of `routes` and `upstreams`.
     pub routes: String,
-    /// The `providers` and `requirements` that the main file needs.
+    /// The `providers`, `requirements` and `authorization` that the main file needs.
     pub main_sections: String,
     /// The number of operations in the document.
     pub operations: usize,
@@ -93,9 +99,9 @@ pub fn import(
     let mut notes = Vec::new();
     let operations = operation::read_all(&mut document, &settings, &mut notes)?;
     let routes = Routes::new(&mut document, &operations, &settings, &mut notes)?;
-    validate(&routes, &document.root.source)?;
+    let authorization = validate(&routes, &document.root.source, &mut notes)?;
     let imported = Imported {
-        main_sections: routes.main_sections.clone(),
+        main_sections: routes.main_sections.clone() + &authorization,
         operations: operations.len(),
         notes,
         ..Imported::default()
@@ -103,20 +109,33 @@ pub fn import(
     merge::merge(&file, &routes, &settings, imported)
 }
 
-/// Loads the routes as a node would, so that no bound of a configuration is repeated here.
-fn validate(routes: &Routes, source: &str) -> Result<(), Report> {
+/// Loads the routes as a node would, so that no rule of a configuration is repeated here. Returns
+/// the section `authorization`, if the routes need one.
+fn validate(routes: &Routes, source: &str, notes: &mut Vec<String>) -> Result<String, Report> {
     let Err(report) = Config::parse(source, &routes.to_config(), Path::new("")) else {
-        return Ok(());
+        return Ok(String::new());
     };
     let mut issues = Issues::default();
+    let mut settings = String::new();
     for issue in report.issues() {
         let index = issue.path.strip_prefix("routes[").and_then(|rest| rest.split_once(']'));
         let route = index.and_then(|(index, _)| routes.all.get(index.parse::<usize>().ok()?));
         let subject = route.map_or(issue.path.clone(), |route| route.target.to_string());
-        let message = format!("cannot import {subject}: {}", issue.message);
-        issues.push(Issue::with_file(source, message));
+        if let Some((key, reading)) = READINGS.iter().find(|it| issue.path.ends_with(it.0)) {
+            settings.push_str(&format!("  {key}: true    # `false` if no upstream {reading}\n"));
+        } else if issue.path.ends_with("].priority") {
+            // The document does not say which of two operations gets a request for both.
+            let help = issue.help.as_deref().unwrap_or_default();
+            note_once(notes, format!("edit the routes before use: {}; {help}", issue.message));
+        } else {
+            let message = format!("cannot import {subject}: {}", issue.message);
+            issues.push(Issue::with_file(source, message));
+        }
     }
-    issues.into_report().map_or(Ok(()), Err)
+    if !settings.is_empty() {
+        settings.insert_str(0, "authorization:\n");
+    }
+    issues.into_report().map_or(Ok(settings), Err)
 }
 
 /// Adds a note, unless it is there.

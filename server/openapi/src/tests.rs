@@ -209,6 +209,14 @@ fn unsecured_operations_are_listed_and_denied() {
 }
 
 #[test]
+fn main_file_gets_the_readings_it_needs() {
+    let found = imported("/a: {post: {security: [{User: []}]}, delete: {security: [{Admin: []}]}}");
+    assert!(found.main_sections.contains("authorization:\n  form_methods: true"), "{found:?}");
+    let found = imported("/a: {post: {security: [{User: []}]}, delete: {security: [{User: []}]}}");
+    assert!(!found.main_sections.contains("authorization:"), "{found:?}");
+}
+
+#[test]
 fn kinds_of_keys_stay_apart() {
     let paths = "/a: {get: {security: [{User: []}]}, put: {security: [{Admin: []}]}}";
     let found = imported(paths);

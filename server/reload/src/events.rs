@@ -4,6 +4,9 @@ pub(crate) use tollgate_runtime::log;
 
 tollgate_runtime::declare_events! {
     Configuration {
+        /// The names of the active configuration were not saved in the data directory, so the next
+        /// start compares its file with an earlier one. Action: Check `error` and the volume.
+        pub(crate) CONFIG_BASELINE_NOT_SAVED = WARN "config_baseline_not_saved" [error],
         /// A configuration became active.
         pub(crate) CONFIG_LOADED = INFO "config_loaded" [hash, domains, limits],
         /// After a rejected change, the files or the xDS server's resources are valid again.

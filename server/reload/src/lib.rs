@@ -5,6 +5,7 @@
 //! operator roles of certificates. Counts are untouched: a bucket's identity is independent of the
 //! configuration. Addresses, bounds, ledger and telemetry change only with a restart.
 
+mod change_rules;
 mod content_hash;
 pub mod events;
 mod fingerprint;
@@ -33,6 +34,7 @@ use tollgate_service::route_sync::RouteGate;
 use tollgate_service::snapshot::Publisher;
 use tollgate_telemetry::metrics;
 
+pub use self::change_rules::ChangeRules;
 use self::fingerprint::FileFingerprints;
 pub(crate) use self::load::Source;
 pub use self::load::{AgentConfigError, EdgeConfigError, LoadedConfig, Origin, Role, load};
@@ -150,6 +152,15 @@ impl Reload {
         if let Some(reload_loop) = &mut self.reload_loop {
             reload_loop.worker.reloader.on_listeners = Box::new(callback);
         }
+    }
+
+    /// Makes each file pass the rules that have judged the start.
+    #[must_use]
+    pub fn judged_by(mut self, rules: ChangeRules) -> Self {
+        if let Some(reload_loop) = &mut self.reload_loop {
+            reload_loop.worker.reloader.rules = rules;
+        }
+        self
     }
 
     /// Makes each file wait until `gate` admits it.

@@ -1,11 +1,10 @@
 //! Re-reads the files and publishes their content, or changes nothing.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tollgate_config::{
-    Component, Config, Domains, EmptyFile, InspectHost, Issue, Listeners, Report, included_paths,
+    Component, Config, Domains, InspectHost, Issue, Listeners, Report, included_paths,
 };
 use tollgate_core::time::Clock;
 use tollgate_registry::access::AccessControl;
@@ -15,10 +14,11 @@ use tollgate_service::route_sync::RouteGate;
 use tollgate_service::snapshot::{FileConfig, Publisher, Update};
 use tollgate_telemetry::metrics;
 
+use super::change_rules::{ChangeRules, Occasion};
 use super::content_hash::ContentHash;
 use super::load::{self, EdgeConfigError, LoadError, LoadedConfig, Origin, Role, Source};
 use super::status::ConfigStatus;
-use super::{restart_required, stranded, tightened};
+use super::{restart_required, tightened};
 use crate::events::{self, log};
 
 /// Consecutive re-reads of invalid content that changes while being read, before it is refused: it
@@ -100,10 +100,8 @@ pub(super) struct Reloader {
     referenced: Vec<PathBuf>,
     /// The referenced files of a newer configuration that lacks a value.
     awaited: Vec<PathBuf>,
-    /// The files that are empty in the active configuration.
-    empty_files: Vec<EmptyFile>,
-    /// Whether each active route allows only some networks.
-    restricted_routes: HashMap<Arc<str>, bool>,
+    /// Judges each change.
+    pub(super) rules: ChangeRules,
     /// Hash of the active configuration, if certain.
     active: Option<ContentHash>,
     /// The hash and errors of the content last refused.
@@ -152,8 +150,7 @@ impl Reloader {
             listed: node.config.watched_paths(),
             referenced: node.config.referenced_files.clone(),
             awaited: Vec::new(),
-            empty_files: node.config.empty_files.clone(),
-            restricted_routes: restricted_routes(&node.config),
+            rules: ChangeRules::default(),
             active: node.content,
             refused: node.refused.take(),
             node,
@@ -213,17 +210,9 @@ impl Reloader {
 
     fn admit(&self, config: &Config) -> Result<(), Report> {
         let ReloadContext { process, source, decider, .. } = &self.node;
-        if let Some(emptied) = config.empty_files.iter().find(|it| !self.empty_files.contains(it)) {
-            return Err(emptied.issue().into());
-        }
-        if let Some(id) = opened_route(&self.restricted_routes, config) {
-            let message = format!("an empty `allow_from` would open route `{id}` to all addresses");
-            let help = "to close the route, set `auth: deny`; to open it, remove `allow_from`";
-            return Err(Issue::with_file(&source.to_string(), message).with_help(help).into());
-        }
         process.admit(config, source)?;
         self.refuse_tightened(config)?;
-        stranded::refuse(decider, &config.authorization, &source.to_string())
+        self.rules.judge(config, &source.to_string(), decider, Occasion::Reload)
     }
 
     /// Refuses a file that takes access away in a way that only a restart applies.
@@ -276,8 +265,7 @@ impl Reloader {
         self.listed = config.watched_paths();
         self.referenced.clone_from(&config.referenced_files);
         self.awaited.clear();
-        self.empty_files.clone_from(&config.empty_files);
-        self.restricted_routes = restricted_routes(&config);
+        self.rules.accept(&config);
         self.active = is_stable.then_some(content);
         self.unstable_reads = 0;
         self.stop_waiting();
@@ -354,19 +342,6 @@ impl Reloader {
             )
         })
     }
-}
-
-fn restricted_routes(config: &Config) -> HashMap<Arc<str>, bool> {
-    let rules = config.authorization.routes.iter().map(|(_, rule)| rule);
-    rules.map(|rule| (Arc::clone(&rule.id), !rule.allow_from.is_empty())).collect()
-}
-
-/// A route whose `allow_from` has become empty. A new one may be a restricted one that was renamed.
-fn opened_route<'c>(before: &HashMap<Arc<str>, bool>, config: &'c Config) -> Option<&'c String> {
-    let after = restricted_routes(config);
-    let is_one_gone = before.iter().any(|(id, was)| *was && !after.contains_key(id));
-    let mut empty = config.empty_allow_lists.iter();
-    empty.find(|id| before.get(id.as_str()).copied().unwrap_or(is_one_gone))
 }
 
 /// Builds the publisher's update from loaded files, and starts fetching their providers' keys.

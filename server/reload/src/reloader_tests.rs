@@ -91,19 +91,40 @@ fn the_same_content_replaces_nothing() {
 }
 
 #[test]
-fn emptied_allow_list_is_refused() {
+fn vanished_file_opens_no_route() {
+    const GUARD: &str = "routes: [{id: admin, match: {path: /admin/*}, auth: deny}]";
+
     let mut fixture = Fixture::new();
-    for (keys, is_refused) in [
-        ("id: a, allow_from: []", false),
-        ("id: a, allow_from: [10.0.0.0/8]", false),
-        ("id: a, allow_from: []", true),
-        ("id: b, allow_from: []", true),
-        ("id: a", false),
-        ("id: b, allow_from: []", false),
-    ] {
-        fixture.write("tollgate.yaml", &format!("routes: [{{auth: none, {keys}}}]"));
-        assert_eq!(fixture.reload().error.is_some(), is_refused, "{keys}");
-    }
+    let dir = fixture.dir.path().to_owned();
+    fixture.write("team-a.yaml", GUARD);
+    fixture.write("team-b.yaml", "routes: [{id: docs, match: {path: /docs}, auth: none}]");
+    fixture.write("team-c.yaml", "{}");
+    fixture.write(
+        "tollgate.yaml",
+        "include: [team-*.yaml]\nauthorization: {path_suffixes: true}\nroutes: [{id: site, auth: none}]",
+    );
+    assert_eq!(fixture.reload().error, None);
+    fs::remove_file(dir.join("team-b.yaml")).unwrap();
+    fs::rename(dir.join("team-a.yaml"), dir.join("team-d.yaml")).unwrap();
+    assert_eq!(fixture.reload().error, None);
+
+    let start = || {
+        let config = Config::load(&dir.join("tollgate.yaml")).unwrap();
+        let decider = Fixture::new().decider;
+        ChangeRules::start(&config, &"tollgate.yaml", Some(dir.clone()), &decider).map(drop)
+    };
+    start().unwrap();
+    fs::remove_file(dir.join("team-d.yaml")).unwrap();
+    let refused = fixture.reload().error.clone().unwrap().report;
+    assert!(refused.contains("team-d.yaml") && refused.contains("`admin`"), "{refused}");
+    assert_eq!(start().unwrap_err().to_string(), refused);
+
+    fixture.write("team-d.yaml", "routes: []");
+    assert_eq!(fixture.reload().error, None);
+    start().unwrap();
+    fs::remove_file(dir.join("team-d.yaml")).unwrap();
+    assert_eq!(fixture.reload().error, None);
+    start().unwrap();
 }
 
 #[test]

@@ -1,13 +1,10 @@
-//! Refuses a reload that strands valuable data, and reports all stranded data in the status.
-//!
-//! A start is never refused, because no previous configuration could serve instead.
+//! Reports stranded data in the status and the log. `change_rules` refuses to strand valuable data.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_admin_api::view::{Dependency, DependencyKind as Kind, DependencyRow};
 use tollgate_config::stranded::{Definitions, Finding};
-use tollgate_config::{Authorization, Issue, Issues, Report};
 use tollgate_core::time::Monotonic;
 use tollgate_registry::Registry;
 use tollgate_service::decide::{DecideError, Decider};
@@ -179,44 +176,8 @@ impl Scan {
     }
 }
 
-/// Refuses a reload by the rules of [`Definitions::refusal`], or one that widens revocations.
-pub(crate) fn refuse(decider: &Decider, next: &Authorization, file: &str) -> Result<(), Report> {
-    let active = &decider.snapshot().authorization;
-    if active.issuers.iter().any(|it| !it.is_named())
-        && active
-            .clients
-            .as_ref()
-            .is_some_and(|it| it.lacks_scoped_provider(&next.token_providers()))
-    {
-        return Err(Issue::with_file(file, LOST_SCOPE).into());
-    }
-    let active = &*active.definitions;
-    let next = Definitions::new(next);
-    if !next.may_refuse(active) {
-        return Ok(());
-    }
-    let is_refused = |on: &Dependency| next.refusal(active, on).is_some();
-    let mut census = Census::new(decider, &is_refused);
-    census.read_records();
-    read_counters(&mut census, Groups::ALL).map_err(|error| {
-        Issue::with_file(
-            file,
-            format!("cannot check whether this change strands counters: {error}"),
-        )
-    })?;
-    let mut issues = Issues::default();
-    for finding in Finding::collect(&census.finish().dependencies, |on| next.refusal(active, on)) {
-        let mut message = finding.to_string();
-        if next.is_left_retired(active, &finding.row.on.name) {
-            message.push_str(" after a reload without that entry");
-        }
-        issues.push(Issue::with_file(file, message));
-    }
-    issues.into_report().map_or(Ok(()), Err)
-}
-
 /// The read waits only for the cluster's runtime.
-fn read_counters(census: &mut Census<'_>, groups: Groups) -> Result<(), DecideError> {
+pub(crate) fn read_counters(census: &mut Census<'_>, groups: Groups) -> Result<(), DecideError> {
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     runtime.map_err(|_| DecideError::Internal)?.block_on(census.read_counters(groups))
 }

@@ -39,7 +39,7 @@ use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::ManagedCert;
 use tollgate_otlp::Exporter;
 use tollgate_registry::{RecordCache, Registry, SingleNode};
-use tollgate_reload::{LoadedConfig, Process, Reload, Role};
+use tollgate_reload::{ChangeRules, LoadedConfig, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
@@ -49,6 +49,7 @@ use tollgate_telemetry::metrics;
 
 use self::access::open_access;
 use self::decider::Counters;
+use self::disk_space::data_dir;
 use self::early_exit::EarlyExit;
 use self::fd_limits::{FdShares, ListenerSet};
 use self::hot_restart::InheritedSockets;
@@ -59,6 +60,7 @@ use self::sockets::Sockets;
 use self::startup_listener::{StartupAdmin, join_cluster, start_single_node};
 use crate::demo::Demo;
 use crate::events::{self, log};
+use crate::preflight::inspect_paths_and_addresses;
 
 /// How long shutdown waits for a file read.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -99,8 +101,7 @@ fn start_and_serve(
     let config = local_config(&file, member, role);
     let mut warnings = startup_warnings::log(&config, &origin, role, &greeting);
     let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
-    let inspect_host = crate::preflight::inspect_paths_and_addresses;
-    let process = Process::new(&file, role, member, warnings, inspect_host);
+    let process = Process::new(&file, role, member, warnings, inspect_paths_and_addresses);
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()) as Arc<dyn Clock>);
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
     let mut inherited = inherit_sockets(&config, role)?;
@@ -132,12 +133,14 @@ fn start_and_serve(
     let decider = Arc::new(decider::build(&config, &name, secret, counters, clock)?);
     let routes = RouteSync::new(&file, &origin, role, &name, &decider, &sources);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
+    let rules = ChangeRules::start(&file, &origin, data_dir(&config, role, &name), &decider)?;
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, role, &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
     let mut reload = {
         let (_entered, sources) = (runtime.enter(), Arc::clone(&sources));
         Reload::prepare(origin, &file, process, &publisher, &access, sources, &decider)?
+            .judged_by(rules)
     };
     joined.iter().for_each(|joined| reload.on_applied(joined.follow_reloads()));
     let start = Startup {

@@ -19,8 +19,6 @@ config:
     body-price: {limits: [{name: by-price, reserve: 1, cost: "response.status * request.body['/n']"}]}
     body-tree: {match: {path: /body-tree/*}}
     body-leaf: {match: {path: /body-tree/leaf}, allow: "request.body['/model'] != 'large'"}
-    body-general: {match: {path: /body-covered/leaf}, allow: "request.body['/model'] != 'large'"}
-    body-version: {match: {path: /body-covered/*}, priority: 1}
     cookie-policy: {allow: "!('ring' in request.cookies) || request.cookies['ring'] != 'beta'"}
 steps:
   - &json
@@ -67,8 +65,6 @@ steps:
   - {<<: *json, request: /body-price, body: {n: 2}, needs: holds}
   - {<<: *json, request: /body-tree/other, body: "{", needs: routes}
   - {<<: *json, request: /body-tree/LEAF, body: {model: large}, needs: routes, expect: {status: 400, reason: ambiguous_route}}
-  - {<<: *json, request: /body-covered/leaf}
-  - {<<: *json, request: /body-covered/leaf, body: {model: large}, expect: {status: 403}}
   - {request: /cookie-policy, headers: {cookie: "a=1; ring=stable"}, needs: routes, expect: {status: 200}}
   - {request: /cookie-policy, headers: {cookie: "ring=beta"}, needs: routes, expect: {status: 403}}
   - {request: /cookie-policy, headers: {cookie: "ring=a; ring=beta"}, needs: routes, expect: {status: 400}}

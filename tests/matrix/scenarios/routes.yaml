@@ -16,7 +16,7 @@ config:
       allow: "!request.path.startsWith('/objects/own/')"
     locked-objects: {match: {path: /objects/locked/*}, auth: keys}
     locked-deletes: {match: {path: /objects/c/d, methods: [DELETE]}, auth: keys}
-    locked-logs: {match: {path: "~/objects/logs/[a-z]+"}, auth: keys}
+    locked-logs: {match: {path: "~/objects/logs/[a-z]+"}, priority: 1, auth: keys}
     pages: {match: {path: /pages/*}, allow_path_forms: [semicolon], limits: [per-page]}
     small: {upstream: {service: origin, max_body_size: 1KiB}}
     composed: {compose: {requests: [{name: one, service: origin, path: /}]}}
@@ -37,7 +37,7 @@ steps:
   - {request: /objects/a%252F, expect: {status: 400, reason: encoded_twice}}
   - {request: /objects/locked%2Fa, expect: {status: 400, reason: other_route}}
   - {request: "/objects/c%2Fd?_method=DELETE", expect: {status: 400, reason: other_route}}
-  - {request: /objects/logs%2Fa, expect: {status: 401}}
+  - {request: /objects/logs%2Fa, expect: {status: 400, reason: other_route}}
   - {request: /pages/a, expect: {status: 200}}
   - {request: "/pages/a;1", expect: {status: 429}}
   - request: /small

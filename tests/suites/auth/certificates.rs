@@ -76,6 +76,7 @@ const SOURCES: &str = "providers:
   direct: {certificate: {trust: [web.test], from: forward_auth}}
   proxied: {certificate: {trust: [web.test], from: xfcc, proxies: [192.0.2.1]}}
 authorization:
+  path_suffixes: false
   headers:
     x-whole: identity.certificate
     x-name: identity.certificate.name

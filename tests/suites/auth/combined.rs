@@ -143,6 +143,7 @@ async fn own_keys_leave_every_place() -> anyhow::Result<()> {
   keys: {{api_key: {{from: [{{header: authorization, scheme: Basic}}, {{query: k}}, {{cookie: k}}, {{header: x-k}}]}}}}
   kept: {{api_key: {{from: [{{header: x-k}}, {{header: x-kept}}], forward: true}}}}
 upstreams: {{api: {{endpoints: ['{}']}}}}
+authorization: {{path_suffixes: false}}
 routes:
   - {{id: open, auth: none, upstream: api}}
   - {{id: kept, match: {{path: /kept}}, auth: kept, upstream: api}}

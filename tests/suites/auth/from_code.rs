@@ -11,7 +11,7 @@ use tollgate_tests::tollgate::Tollgate;
 pub(super) const SECTIONS: &str = r#"
 providers:
   keys: {api_key: {}}
-authorization: {api_keys: {invalid_key_rate: 3/d}}
+authorization: {form_methods: false, api_keys: {invalid_key_rate: 3/d}}
 limits:
   plan: {by: [client], limit: 100, window: year, metered: true}
   slots: {by: [client], concurrent: 1}

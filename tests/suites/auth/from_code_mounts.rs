@@ -14,6 +14,7 @@ limits:
   slots: {by: [client], concurrent: 1}
   items: {by: ["path:id"], limit: 100, window: 365d}
   areas: {by: ["cel:request.path.startsWith('/pro/') ? 'pro' : 'free'"], limit: 100, window: year, metered: true}
+authorization: {path_suffixes: false}
 routes:
   - {id: area, match: {path: /area}, auth: keys, limits: [areas]}
   - {id: priced, match: {path: /priced}, auth: keys, limits: [{name: plan, cost: "response.status * (request.path.startsWith('/pro/') ? 10 : 1)"}]}

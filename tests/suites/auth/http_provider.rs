@@ -31,6 +31,7 @@ const SESSIONS: &str = "providers:
 requirements:
   either: {any: [keys, sessions]}
   optional: {any: [sessions], allow_missing: true}
+authorization: {path_suffixes: false}
 routes:
   - {id: optional, match: {path: /optional}, auth: optional, upstream: shop}
   - {id: admin, match: {path: /admin}, auth: either, upstream: shop}

@@ -31,7 +31,7 @@ routes:
   - {id: own, match: {path: /own}, auth: keys, upstream: app}
   - {id: drop, match: {path: /item, methods: [DELETE]}, auth: deny}
   - {id: tool, match: {path: /mcp, headers: {mcp-name: drop}}, auth: deny}
-  - {id: covered, match: {path: "~/api/.*/secret"}, auth: deny}
+  - {id: covered, match: {path: "~/api/.*/secret"}, priority: 1, auth: deny}
   - {id: first, match: {path: "~/api/.*/first"}, priority: 1, direct_response: {status: 201}}
   - {id: call, match: {path: "/calls/{id}.json"}, upstream: {service: app, path: "/c/:id"}}
   - {id: dir, match: {path: /d/*}, allow: "!request.path.startsWith('/d/own/')", upstream: app}

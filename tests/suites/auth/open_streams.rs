@@ -63,6 +63,7 @@ requirements: {{both: {{all: [users, keys]}}}}
 limits:
   plan: {{by: [client], limit: 4, window: 365d}}
   slots: {{by: [client], concurrent: 4}}
+authorization: {{path_suffixes: false}}
 routes:
   - {{id: keys, match: {{path: /keys/*}}, auth: keys, limits: [plan, slots], {forward}}}
   - {{id: both, match: {{path: /both/*}}, auth: both, {forward}}}

@@ -51,6 +51,12 @@ impl Shop {
         self.node.wait_events(event, before + 1).await.map(drop)
     }
 
+    async fn assert_start_is_refused(&mut self) -> anyhow::Result<()> {
+        let error = self.node.start_again().await.err().context("the node has started")?;
+        ensure!(format!("{error:#}").contains("retired_limits: [wallet]"), "{error:#}");
+        Ok(())
+    }
+
     /// The errors of `check --live`.
     fn errors(&self, file: &str) -> anyhow::Result<Vec<Value>> {
         let path = self.node.dir().join("next.yaml");
@@ -130,13 +136,21 @@ async fn own_rate_follows_a_new_window() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn start_warns_until_data_is_repaired() -> anyhow::Result<()> {
+async fn start_refuses_what_a_reload_refuses() -> anyhow::Result<()> {
     let mut shop = Shop::start().await?;
-    shop.node.set_sections(&SECTIONS.replace("tickets", "other"));
-    shop.node.restart().await?;
-    shop.wait_stranded(2).await?;
+    let baseline = shop.node.dir().join("data/config-baseline");
+    let confirmed = |sections: &str| format!("{sections}\nretired_limits: [wallet]");
+    let without_provider = SECTIONS.replace("tickets", "other");
+    shop.node.kill()?;
+    shop.node.set_sections(&without_provider);
+    shop.assert_start_is_refused().await?;
+    std::fs::remove_file(baseline)?;
+    shop.node.set_sections(&SECTIONS.replace("wallet", "other"));
+    shop.assert_start_is_refused().await?;
+    shop.node.set_sections(&confirmed(&without_provider));
+    shop.node.start_again().await?;
+    shop.wait_stranded(1).await?;
     shop.node.run_json(&words("clients set acme --provider other"))?;
-    shop.node.run_json(&words("counters purge --client acme --yes"))?;
     shop.wait_stranded(0).await
 }
 

@@ -116,6 +116,7 @@ limits: {{scarce: {{by: [client], limit: 2, window: 365d}}}}
 upstreams:
   there: {{endpoints: [\"{server}\"]{more}}}
   gone: {{endpoints: [\"{gone}\"]{more}}}
+authorization: {{path_suffixes: false}}
 routes:
   - {{id: all, match: {{path: /*}}, auth: keys, upstream: {{service: there}}}}
   - {{id: gone, match: {{path: /test.Gone/*}}, auth: keys, upstream: {{service: gone}}}}

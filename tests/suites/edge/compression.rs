@@ -23,6 +23,7 @@ async fn node(upstream: std::net::SocketAddr) -> anyhow::Result<Tollgate> {
     let sections = format!(
         "route_defaults: {{auth: none, compression: {{}}}}
 upstreams: {{api: {{endpoints: ['{upstream}']}}}}
+authorization: {{path_suffixes: false}}
 routes:
   - {{id: off, match: {{path: /off}}, compression: null, upstream: api}}
   - {{id: edited, match: {{path: /edited}}, response_body: {{wrap: /all}}, upstream: api}}

@@ -18,7 +18,7 @@ async fn only_other_spellings_are_refused() -> anyhow::Result<()> {
         r#"providers: {{keys: {{api_key: {{from: [{{header: my-key}}, {{header: x_auth_key}}]}}}}}}
 limits: {{tenant: {{by: ["header:x-tenant"], rate: 9/s, when: "'x-trial' in request.headers"}}}}
 routes:
-  - {{id: beta, match: {{headers: {{x-beta: "*", beta_id: "*"}}}}, auth: keys, limits: [tenant]}}
+  - {{id: beta, match: {{headers: {{x-beta: "*", beta_id: "*"}}}}, priority: 1, auth: keys, limits: [tenant]}}
   - id: all
     auth: none
     allow: "!('x-debug' in request.headers)"

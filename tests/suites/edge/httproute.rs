@@ -42,7 +42,7 @@ impl Fixture {
             sections.push_str(&format!("  {service}: {}\n", Value::from(keys)));
             upstreams.insert(service.to_owned(), upstream);
         }
-        sections.push_str("routes:\n");
+        sections.push_str("authorization: {path_suffixes: false, form_methods: false}\nroutes:\n");
         for route in &table.routes {
             sections.push_str(&format!("  - {route}\n"));
         }

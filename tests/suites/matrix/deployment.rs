@@ -359,6 +359,12 @@ fn render(config: &Value) -> String {
     }
     let mut config = config.clone();
     config["routes"] = routes.into();
+    for key in ["path_suffixes", "form_methods"] {
+        let value = &mut config["authorization"][key];
+        if value.is_null() {
+            *value = false.into();
+        }
+    }
     let sections = config.as_object().into_iter().flatten();
     let lines: Vec<_> = sections.map(|(name, section)| format!("{name}: {section}\n")).collect();
     format!("{MARKER}{}", lines.concat())

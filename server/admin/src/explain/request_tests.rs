@@ -40,6 +40,7 @@ limits: {{a: {a}, b: {b}, c: {c}, d: {d}}}
 tiers: {{pro: {{c: 7/10s, d: 1/10s}}}}
 providers: {{keys: {{api_key: {{}}}}}}
 authorization:
+  form_methods: false
   limits: [{before}]
   failed_limits: [{failed}]
   api_keys: {{invalid_key_rate: 3/1m}}

@@ -147,8 +147,8 @@ impl OpenApiArgs {
             return Ok(Exit::Success);
         }
         print_err(
-            "note: tollgate.yaml needs these entries; merge them into its `providers` and \
-             `requirements`, if it has those sections:",
+            "note: tollgate.yaml needs these entries; merge them into its sections of the same \
+             names, if it has those:",
         );
         match self.into {
             Some(_) => print_out(&imported.main_sections)?,

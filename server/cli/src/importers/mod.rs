@@ -51,7 +51,9 @@ pub(crate) fn jwt_authn(file: &Path) -> Result<ImportedConfig, Report> {
         return Err(Issue::with_file(&source, message).into());
     };
     let mut notes = Vec::new();
-    let sections = translate(&Field::new(filter), &mut notes);
+    let base_dir = file.parent().unwrap_or(Path::new(""));
+    let mut sections = translate(&Field::new(filter), &mut notes);
+    settle_overlaps(&mut sections, base_dir, &mut notes);
     if let count @ 1.. = others.iter().filter(|other| *other != filter).count() {
         let filters = counted(count, "other `jwt_authn` filter");
         notes.push(format!("skipped {filters}: only the first filter is imported"));
@@ -67,12 +69,41 @@ pub(crate) fn jwt_authn(file: &Path) -> Result<ImportedConfig, Report> {
         Issue::with_file(&source, format!("cannot convert the result to YAML: {}", error.message()))
     })?;
     // Validate the output now, before the user relies on it.
-    if let Err(report) = Config::parse("<output>", &yaml, file.parent().unwrap_or(Path::new(""))) {
+    if let Err(report) = Config::parse("<output>", &yaml, base_dir) {
         let errors = report.issues().iter().map(Issue::to_line);
         let more = (report.omitted() > 0).then(|| counted(report.omitted(), "more error"));
         notes.extend(errors.chain(more).map(|error| format!("fix the output before use: {error}")));
     }
     Ok(ImportedConfig { yaml, notes })
+}
+
+/// Adds the settings without which overlapping routes are invalid.
+fn settle_overlaps(sections: &mut Value, base_dir: &Path, notes: &mut Vec<String>) {
+    let has_error = |sections: &Value, key: &str| {
+        let parsed = Config::parse("<output>", &sections.to_string(), base_dir);
+        parsed.is_err_and(|report| report.issues().iter().any(|issue| issue.path.ends_with(key)))
+    };
+    if has_error(sections, "].priority")
+        && let Some(routes) = sections["routes"].as_array_mut()
+    {
+        for (priority, route) in routes.iter_mut().rev().enumerate().skip(1) {
+            route["priority"] = priority.into();
+        }
+        notes
+            .push("added `priority`, so that the first matching rule wins, as in Envoy".to_owned());
+    }
+    for (key, reading) in [
+        ("path_suffixes", "reads `/admin.json` as `/admin`"),
+        ("form_methods", "takes the method from a form's field `_method`"),
+    ] {
+        if has_error(sections, &format!("authorization.{key}")) {
+            sections["authorization"][key] = true.into();
+            notes.push(format!(
+                "added `authorization.{key}: true`, which is stricter than Envoy; write `false` \
+                 if no upstream {reading}"
+            ));
+        }
+    }
 }
 
 fn translate(filter: &Field<'_>, notes: &mut Vec<String>) -> Value {

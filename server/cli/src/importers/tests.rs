@@ -87,6 +87,19 @@ fn empty_requirements_import_as_optional() {
 }
 
 #[test]
+fn crossing_rules_keep_their_order() {
+    let text = "
+providers: {p: {issuer: 'https://idp.example.com', audiences: [api], remote_jwks: {http_uri: {uri: 'https://idp.example.com/keys'}}}}
+rules:
+- {match: {prefix: /, headers: [{name: ':method', exact_match: DELETE}]}, requires: {provider_name: p}}
+- {match: {prefix: /posts/}}
+";
+    let config = Config::parse("t.yaml", &imported(text).unwrap().yaml, Path::new("")).unwrap();
+    let priorities = config.authorization.routes.iter().map(|(matches, _)| matches.priority);
+    assert_eq!(Vec::from_iter(priorities), [2, 1, 0]);
+}
+
+#[test]
 fn every_skipped_setting_is_named() {
     let text = "
 filters:

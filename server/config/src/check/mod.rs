@@ -19,7 +19,7 @@ use super::exposure::SERVES_NOBODY;
 use super::preflight::{self, InspectHost};
 use super::ratelimit::{self, LoadedFiles, Options};
 use super::report::{Issue, Issues, Report};
-use super::stranded::Definitions;
+use super::stranded::{Baseline, Definitions};
 use super::{
     Component, Config, Document, EmptyFile, Listeners, document, environment, foreign_formats,
     include,
@@ -175,6 +175,7 @@ fn check_config(
 ) -> Result<(Summary, FileRole), Report> {
     let base_dir = path.parent().unwrap_or(Path::new(""));
     let config = Config::from_document(document, base_dir)?;
+    refuse_vanished_files(&config)?;
     let mut loaded = config.read_files()?;
     loaded.notes.extend(check_references(document, &config)?);
     loaded.notes.extend(config.deployment_warnings.iter().cloned());
@@ -200,6 +201,23 @@ fn check_config(
     // Each former name has a rule.
     summary.limits -= config.limits.nodes().len() - config.authorization.named.len();
     Ok((Summary { routes, upstreams, definitions, ..summary }, role))
+}
+
+/// Compares the configuration with those that the nodes of this machine have loaded last.
+fn refuse_vanished_files(config: &Config) -> Result<(), Report> {
+    let mut dirs = Vec::from_iter(config.node.data.clone());
+    if let Some(cluster) = &config.cluster
+        && let Some(data) = &cluster.data
+    {
+        dirs.extend(cluster.members.keys().map(|name| data.dir.join(name)));
+    }
+    let mut issues = Issues::default();
+    for baseline in dirs.iter().filter_map(|dir| Baseline::read(dir)) {
+        for issue in baseline.vanished_files(config) {
+            issues.push_once(issue);
+        }
+    }
+    issues.into_result(())
 }
 
 /// A reference without a value is an error if the process that the file is written for needs it,

@@ -28,9 +28,10 @@ impl PartialDocument<'_> {
         self.document.included.iter().map(|file| file.text.clone()).collect()
     }
 
-    /// Whether the route at this index is in an included file.
-    pub(crate) fn is_route_included(&self, index: usize) -> bool {
-        self.document.included.first().is_some_and(|file| index >= file.routes_before)
+    /// The included file that has the route at this index; `None` for the main file.
+    pub(crate) fn file_of_route(&self, index: usize) -> Option<&str> {
+        let file = self.document.included.iter().rfind(|file| file.routes_before <= index)?;
+        Some(&file.source)
     }
 
     /// An issue at a key path whose indexes refer to the decoded value.

@@ -15,7 +15,7 @@ use crate::raw::lengths::INCLUDED_FILES_MAX;
 use crate::report::{Issue, Issues};
 
 /// The link to the current files of a Kubernetes volume.
-const MOUNT_DATA: &str = "..data";
+pub(super) const MOUNT_DATA: &str = "..data";
 
 /// The files that a document includes.
 #[derive(Default)]
@@ -104,13 +104,15 @@ impl Listing {
         if has_match || self.files.len() > before {
             return;
         }
-        self.warnings.push(if is_pattern {
-            issue(format!("{shown} matches no file to include"))
-                .with_help("add a file, or correct or remove the pattern")
+        if is_pattern {
+            // A deployment may have removed the files, and their requests would go to wider routes.
+            let help = "restore the files, or correct the pattern; if there are none yet, add a \
+                        file with `routes: []`, or remove the pattern";
+            self.errors.push(issue(format!("{shown} matches no file to include")).with_help(help));
         } else {
-            issue(format!("{shown} is already part of the configuration"))
-                .with_help("remove this entry")
-        });
+            let message = format!("{shown} is already part of the configuration");
+            self.warnings.push(issue(message).with_help("remove this entry"));
+        }
     }
 }
 

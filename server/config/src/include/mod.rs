@@ -4,12 +4,14 @@
 //! several files are validated, hashed and bounded as the one file that they could have been.
 //! Relative paths in all of them start at the main file's directory.
 
+mod included;
 mod listing;
 mod merge;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+pub use self::included::Included;
 use self::listing::Listing;
 pub use self::listing::matches_pattern;
 use self::merge::Merger;
@@ -23,14 +25,19 @@ pub(crate) const KEY: &str = "include";
 /// The name under which a file's main file is looked for.
 const MAIN_FILE: &str = "tollgate.yaml";
 
-/// Reads the files that `document` includes into it, and returns the warnings.
+/// Reads the files that `document` includes into it, and returns them with the warnings.
 ///
 /// # Errors
 /// A file cannot be found, parsed or merged. Without it, most other errors would be misleading.
-pub(crate) fn expand(document: &mut Document, base_dir: &Path) -> Result<Vec<Issue>, Report> {
-    let Listing { files, mut errors, warnings, .. } = Listing::new(document, base_dir);
+pub(crate) fn expand(
+    document: &mut Document,
+    base_dir: &Path,
+) -> Result<(Included, Vec<Issue>), Report> {
+    let Listing { files, searched, mut errors, warnings, .. } = Listing::new(document, base_dir);
+    let paths = files.iter().map(|file| file.path.clone()).collect();
+    let included = Included { base_dir: base_dir.to_owned(), patterns: searched, files: paths };
     if files.is_empty() {
-        return errors.into_result(warnings.into_warnings());
+        return errors.into_result((included, warnings.into_warnings()));
     }
     let mut merger = Merger::new(document);
     for file in files {
@@ -49,7 +56,7 @@ pub(crate) fn expand(document: &mut Document, base_dir: &Path) -> Result<Vec<Iss
             break;
         }
     }
-    errors.into_result(warnings.into_warnings())
+    errors.into_result((included, warnings.into_warnings()))
 }
 
 /// Like [`expand`], with the texts of the files, in order.

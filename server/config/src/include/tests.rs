@@ -196,14 +196,14 @@ fn wrong_entries_get_a_message() {
 
 #[test]
 fn entries_without_effect_get_warnings() {
-    let main = "include:\n- routes/*.yaml\n- a.yaml\n- ./a.yaml\n- link.yaml\n- tollgate.yaml";
+    let main = "include:\n- a*.yaml\n- a.yaml\n- ./a.yaml\n- link.yaml\n- tollgate.yaml";
     let files = Files::new(main, &[("a.yaml", &route("a"))]);
     symlink("a.yaml", files.path("link.yaml")).unwrap();
     assert_eq!(files.route_ids(), ["a"]);
     files.assert_issues(
         &files.load().unwrap().warnings,
         &[
-            "tollgate.yaml:2:3: include[0]: … matches no file",
+            "tollgate.yaml:3:3: include[1]: … already",
             "tollgate.yaml:4:3: include[2]: … already",
             "tollgate.yaml:5:3: include[3]: … already",
             "tollgate.yaml:6:3: include[4]: … already",
@@ -309,8 +309,7 @@ fn empty_or_cut_file_is_refused() {
 fn pattern_may_match_only_listed_files() {
     let main = "include: [routes/a.yaml, routes/*.yaml, '*.yaml']";
     let files = Files::new(main, &[("routes/a.yaml", &route("a"))]);
-    let warnings = files.load().unwrap().warnings;
-    files.assert_issues(&warnings, &["tollgate.yaml:1:41: include[2]: … matches no file"]);
+    files.assert_errors(&["tollgate.yaml:1:41: include[2]: … matches no file"]);
 }
 
 #[test]
@@ -324,27 +323,6 @@ fn mount_swap_applies_before_its_links() {
         symlink(format!("..data/{name}"), files.path("routes").join(name)).unwrap();
     }
     assert_eq!(files.route_ids(), ["added", "kept"]);
-}
-
-#[test]
-fn host_route_cannot_open_included_routes() {
-    let guarded = "routes: [{id: a, match: {path: /a}, auth: deny, upstream: api}]";
-    let main = |keys: &str| {
-        format!(
-            "{MAIN}routes: [{{id: site, match: {{hosts: [a.example], path: /*}}, auth: none, {keys}}}]
-upstreams: {{api: {{endpoints: ['a:1']}}, alias: {{endpoints: ['a:1']}}, web: {{endpoints: ['b:1']}}}}"
-        )
-    };
-    for keys in ["upstream: api", "upstream: alias", "upstream: api, priority: 1", "inherit: true"]
-    {
-        let files = Files::new(&main(keys), &[("routes/a.yaml", guarded)]);
-        files.assert_errors(&["tollgate.yaml:2: … routes[0].match.hosts"]);
-    }
-    for (keys, expected) in [("upstream: web", 1), ("upstream: api, priority: -1", 0)] {
-        let config = Files::new(&main(keys), &[("routes/a.yaml", guarded)]).load().unwrap();
-        let warnings = config.warnings.iter().filter(|it| it.path == "routes[0].match.hosts");
-        assert_eq!(warnings.count(), expected, "{keys}");
-    }
 }
 
 #[test]

@@ -72,12 +72,12 @@ section! {
         /// Whether an upstream may read `/admin.json` as `/admin`, as Rails does. Such a request
         /// must then pass the guards of both routes. Default: false.
         ///
-        /// If the key is absent and a suffix would evade a guard, `tollgate check` warns.
+        /// The key is required if a suffix would evade a guard.
         pub(crate) path_suffixes: bool,
         /// Whether an upstream may take a `POST`'s method from the form field `_method`, as Rails
         /// does. The request must then pass the guards of that method too. Default: false.
         ///
-        /// If the key is absent and the field would evade a guard, `tollgate check` warns.
+        /// The key is required if the field would evade a guard.
         pub(crate) form_methods: bool,
         /// Named limits charged for every request, before routing and authentication. They cannot
         /// read the identity, the route, path parameters or the body. Default: none. Range: at most

@@ -105,7 +105,7 @@ pub(super) struct RawConfig {
     /// Files with further `routes`, `limits` and `upstreams`, relative to this file. In a file's
     /// name, `*` matches any text. Default: none. Range: at most {INCLUDED_FILES_MAX} entries.
     ///
-    /// See `docs/concepts/routes.md#several-files`.
+    /// A pattern without matches is an error. See `docs/concepts/routes.md#several-files`.
     pub(super) include: Vec<String>,
     /// Process settings.
     ///
@@ -160,8 +160,8 @@ pub(super) struct RawConfig {
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_` and `-`.
     pub(super) limits: BTreeMap<String, RawLimit>,
-    /// Credit and metered limits that a reload may remove or redefine, although their counters have
-    /// balances or history. Default: none.
+    /// Credit and metered limits that this file may remove or redefine, although their counters
+    /// have balances or history. Default: none.
     ///
     /// The counters stay stored. See `docs/guides/change-plans.md`.
     pub(super) retired_limits: Vec<String>,

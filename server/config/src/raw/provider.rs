@@ -89,8 +89,7 @@ pub(crate) struct RawJwt {
     ///
     /// A revocation or block with the issuer `none` also covers every issuer that is new to the
     /// file, so it still applies after its provider gains one. To narrow it, repeat it for the
-    /// right issuer and delete it. A reload that removes its provider is refused; after such a
-    /// start it covers all issuers.
+    /// right issuer and delete it. Until then, a reload or start without its provider is refused.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) issuer: Option<String>,

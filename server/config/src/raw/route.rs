@@ -32,8 +32,8 @@ pub(crate) struct RawRoute {
     /// Of the routes that match a request, those with the highest priority win, however specific
     /// the others are. It can be negative. Default: 0.
     ///
-    /// Tollgate warns of a route that a wider one covers, and of a prefix that takes some requests
-    /// of a stricter regular expression.
+    /// A route that takes requests from another without its guards must be an exception within that
+    /// route, or have a higher priority. See `docs/concepts/routes.md#guards-of-other-routes`.
     #[serde(default)]
     pub(crate) priority: i64,
     /// Name of a provider or requirement, `none` to allow all requests, or `deny` to deny all.
@@ -45,6 +45,8 @@ pub(crate) struct RawRoute {
     pub(crate) inherit: bool,
     /// The only client addresses and networks that may use the route. Other and unknown addresses
     /// get 403, before authentication. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
+    ///
+    /// An empty list is an error, so that removing the last entry cannot open the route.
     #[serde(default)]
     pub(crate) allow_from: Vec<String>,
     /// Ambiguous path forms that this route allows, beside `authorization.allow_path_forms`.

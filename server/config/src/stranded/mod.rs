@@ -1,7 +1,9 @@
 //! Decides whether a configuration has what an API key, a client or a counter depends on.
 //!
-//! A start, a reload and `tollgate check --live` all ask here. Nothing here reads stored data.
+//! A start, a reload and `tollgate check --live` all ask here. Nothing here reads counters or
+//! records.
 
+mod baseline;
 mod finding;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,8 +12,9 @@ use std::time::Duration;
 
 use tollgate_admin_api::view::{Dependency, DependencyKind as Kind};
 use tollgate_auth::{Identity, KeyQuota, LimitAttribute, QuotaOverride, Renames, RouteLimit};
-use tollgate_core::limit::{Algorithm, Quota};
 
+pub use self::baseline::Baseline;
+use self::baseline::{CounterForm, KnownLimit, Renamed};
 pub use self::finding::{Finding, Lack};
 use crate::Authorization;
 
@@ -87,53 +90,59 @@ impl Definitions {
         }
     }
 
-    /// Whether [`Self::refusal`] can find anything, so that a reload must read the stored data.
-    pub fn may_refuse(&self, active: &Self) -> bool {
-        let has_lost_names = !active.routes.is_subset(&self.routes)
-            || !active.providers.is_subset(&self.providers)
-            || active.tiers != self.tiers;
-        let is_at_risk = |old: &RouteLimit| {
-            let name = old.stored_name();
-            let has_credits = old.quota.is_some_and(|it| it.window.is_endless());
-            let has_names = old.by.iter().any(|(key, _)| active.counts_by_name(name, key));
-            let is_changed = self.limit(name).map_or(has_credits, |new| !new.has_counters_of(old));
-            old.quota.is_some_and(|it| it.is_billed())
-                && (is_changed || has_credits && has_names && has_lost_names)
-                && (!self.retired.iter().any(|it| **it == **name)
-                    || self.is_left_retired(active, name))
+    /// Whether [`Self::refusal`] can find anything, so that the stored data must be read.
+    pub fn may_refuse(&self, last: &Baseline) -> bool {
+        let has_lost_names = last.routes.iter().any(|id| !self.routes.contains(&**id))
+            || last.providers.iter().any(|name| !self.providers.contains(&**name))
+            || !last.tiers.iter().map(String::as_str).eq(self.tiers.iter().map(|it| &**it));
+        let is_at_risk = |(name, old): (&String, &KnownLimit)| {
+            let has_credits = old.form.as_ref().is_some_and(CounterForm::has_credits);
+            let is_changed = self.limit(name).map_or(has_credits, |new| {
+                **new.stored_name() != **name || CounterForm::of(new) != old.form
+            });
+            old.is_billed
+                && (is_changed || has_credits && old.counts_by_name && has_lost_names)
+                && (!self.retired.contains(name) || self.is_left_retired(last, name))
         };
-        active.limits.values().any(is_at_risk) || active.renames != self.renames
+        last.limits.iter().any(is_at_risk) || last.renamed != Renamed::new(&self.renames)
     }
 
-    /// The lack for which a reload from `active` is refused: it would strand a balance, restart a
+    /// The lack for which a change from `last` is refused: it would strand a balance, restart a
     /// metered limit's totals, or drop a former name that is in use.
-    pub fn refusal(&self, active: &Self, on: &Dependency) -> Option<Lack> {
-        let is_left = self.is_left_retired(active, &on.name);
+    pub fn refusal(&self, last: &Baseline, on: &Dependency) -> Option<Lack> {
+        let is_left = self.is_left_retired(last, &on.name);
         let lack = if is_left { self.lack(on) } else { self.unconfirmed_lack(on) }?;
-        let was_billed =
-            active.limit(&on.name).and_then(|it| it.quota).is_some_and(|it| it.is_billed());
-        let Renames { limits, tiers, providers } = &*active.renames;
+        let was_billed = last.limits.get(&on.name).is_some_and(|it| it.is_billed);
+        let Renamed { limits, tiers, providers } = &last.renamed;
         // A rollback may remove a metered limit or a route, and cannot confirm that.
         let is_refused = match (&lack, on.kind) {
             (_, Kind::Credits) => true,
             (Lack::Tier(name), _) => {
-                tiers.all(name).iter().any(|it| self.lacking_tier(it).is_none())
+                tiers.get(name).into_iter().flatten().any(|it| self.lacking_tier(it).is_none())
             }
             (Lack::Form | Lack::StoredName, Kind::History) => was_billed,
             (Lack::Limit | Lack::StoredName, _) => {
-                limits.all(&on.name).iter().any(|it| self.limit(it).is_some())
+                limits.get(&on.name).into_iter().flatten().any(|it| self.limit(it).is_some())
             }
             (Lack::Provider(name), _) => {
-                providers.all(name).iter().any(|it| self.lacking_provider(it).is_none())
+                let mut names = providers.get(name).into_iter().flatten();
+                names.any(|it| self.lacking_provider(it).is_none())
             }
             (Lack::Form | Lack::Route(_), _) => false,
         };
-        (is_refused && active.lack(on).is_none()).then_some(lack)
+        (is_refused && last.had(on, &lack)).then_some(lack)
+    }
+
+    /// The lack for which a process without a [`Baseline`] refuses to start: balances have lost
+    /// their limit. Callers can invent the other names that counters have, so those stop no start.
+    pub fn lost_credits(&self, on: &Dependency) -> Option<Lack> {
+        let lack = self.unconfirmed_lack(on)?;
+        (on.kind == Kind::Credits && matches!(lack, Lack::Limit | Lack::Form)).then_some(lack)
     }
 
     /// Whether an earlier change has left this limit in `retired_limits`. That confirms no other.
-    pub fn is_left_retired(&self, active: &Self, name: &str) -> bool {
-        active.retired.iter().any(|it| it == name) && self.limit(name).is_some()
+    pub fn is_left_retired(&self, last: &Baseline, name: &str) -> bool {
+        last.retired.iter().any(|it| it == name) && self.limit(name).is_some()
     }
 
     fn limit(&self, name: &str) -> Option<&RouteLimit> {
@@ -144,15 +153,7 @@ impl Definitions {
         if **limit.stored_name() != *on.name {
             return Some(Lack::StoredName);
         }
-        let has_window = |quota: Quota| {
-            let length = Duration::from_nanos(quota.window.nanos());
-            quota.algorithm == Algorithm::FixedWindow
-                && quota.window.is_endless() == (on.kind == Kind::Credits)
-                && (on.by.is_none() || (quota.values_max > 0) == on.max_values)
-                && on.window_ms.is_none_or(|own| Duration::from_millis(own) == length)
-        };
-        let has_keys = |by: &Vec<String>| by.iter().eq(limit.by.iter().map(|(key, _)| &**key));
-        if !limit.quota.is_some_and(has_window) || !on.by.as_ref().is_none_or(has_keys) {
+        if !CounterForm::of(limit).is_some_and(|form| form.fits(on)) {
             return Some(Lack::Form);
         }
         self.counted_names.get(&*on.name)?.iter().find_map(|(key, by)| {

@@ -1,11 +1,10 @@
 //! Builds the reader of each route whose decision depends on the request's body.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tollgate_auth::{ResponseCost, RouteLimit, Rule, RuleTable};
-use tollgate_core::request_body::{FORM_METHODS_KEY, REQUEST_SIZE_KEY};
-use tollgate_core::route::Match;
+use tollgate_core::request_body::FORM_METHODS_KEY;
 use tollgate_edge::BodyReader;
 
 use super::Field;
@@ -14,32 +13,15 @@ use crate::raw::{RawConfig, RawRoute};
 /// Values that one route reads. Each takes up to 4 KiB of a standalone edge's call.
 const KEYS_MAX: usize = 32;
 
-/// By a route's ID, the routes that it covers. Their guards apply to its ordinary requests.
-pub(super) fn covered_rules<'a>(
-    routes: &'a [(Match, Arc<Rule>)],
-    table: &RuleTable,
-) -> HashMap<&'a str, Vec<&'a Rule>> {
-    let mut covered = HashMap::<_, Vec<_>>::new();
-    for one in table.covered() {
-        if let Some(((_, winner), (_, loser))) = routes.get(one.by).zip(routes.get(one.route)) {
-            covered.entry(&*winner.id).or_default().push(&**loser);
-        }
-    }
-    covered
-}
-
 /// The keys of the entries that the route at `field` needs.
 pub(super) fn body_keys<'a>(
     field: &Field<'_>,
     raw: &RawConfig,
     route: &RawRoute,
     rule: &'a Rule,
-    covered: Option<&Vec<&'a Rule>>,
     table: &RuleTable,
 ) -> BTreeSet<&'a str> {
-    let of_covered = covered.into_iter().flatten().flat_map(|it| it.body_keys());
-    let of_covered = of_covered.filter(|key| *key != REQUEST_SIZE_KEY);
-    let mut keys: BTreeSet<_> = rule.body_keys().chain(of_covered).collect();
+    let mut keys: BTreeSet<_> = rule.body_keys().collect();
     if keys.len() > KEYS_MAX {
         let found = keys.len();
         field.error(format!(

@@ -95,17 +95,6 @@ pub(super) fn allow_from(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
     bounded_networks(&field, raw)
 }
 
-/// The IDs of the routes with `allow_from: []`.
-pub(super) fn empty_allow_lists(
-    section: &Field<'_>,
-    routes: &[crate::raw::RawRoute],
-) -> Vec<String> {
-    let is_written = |index| section.index(index).key("allow_from").is_written();
-    let all = routes.iter().enumerate();
-    let empty = all.filter(|(index, route)| route.allow_from.is_empty() && is_written(*index));
-    empty.map(|(_, route)| route.id.clone()).collect()
-}
-
 fn bounded_networks(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
     let fits = section.check_len(raw.len(), ALLOW_FROM_MAX);
     if fits { networks(section, raw) } else { Vec::new() }

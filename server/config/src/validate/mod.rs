@@ -62,7 +62,7 @@ use super::decode;
 use super::document::{Document, KeyPath};
 use super::raw::{self, RawConfig};
 use super::report::{Issue, Issues, Report};
-use super::{Config, Ledger, Node, SizeLimits, placeholder, ratelimit, spelling};
+use super::{Config, Included, Ledger, Node, SizeLimits, placeholder, ratelimit, spelling};
 use crate::raw::lengths::{HEADER_NAME_BYTES_MAX, LIST_LEN_MAX};
 use crate::route_defaults;
 use crate::{OriginBounds, ResponseOptions};
@@ -188,7 +188,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         warnings: Vec::new(),
         deployment_warnings: Vec::new(),
         empty_files: Vec::new(),
-        empty_allow_lists: listeners::empty_allow_lists(&root.key("routes"), &raw.routes),
+        included: Included::default(),
         file_hash: 0,
         unresolved: mem::take(&mut inputs.unresolved),
         referenced_files: mem::take(&mut inputs.files).into_iter().collect(),

@@ -14,7 +14,7 @@ use tollgate_edge::{
 
 use super::actions::{RouteContext, edge_route, find_service};
 use super::always_headers::unrouted_headers;
-use super::body_readers::{body_keys, body_reader, covered_rules};
+use super::body_readers::{body_keys, body_reader};
 use super::ineffective::drop_identity_edits;
 use super::loops::warn_of_redirects;
 use super::rollouts::rollouts;
@@ -49,7 +49,6 @@ pub(super) fn validate(
     // A request can also be billed by a route that it resembles.
     let mut all_limits = routes.iter().flat_map(|(_, rule)| &rule.limits);
     let refunds = all_limits.any(|limit| limit.is_billed() && limit.hold.is_none());
-    let covered = covered_rules(routes, rules);
     for (index, route) in raw.routes.iter().enumerate().take(ROUTES_MAX) {
         let (field, paths) = (section.index(index), by_id.get(&*route.id).copied());
         let mut paths = paths.unwrap_or_default().iter();
@@ -71,7 +70,7 @@ pub(super) fn validate(
             let mut sources = one.identity.iter().filter_map(|name| HeaderSource::parse(name).ok());
             one.needs_certificate =
                 rule.header_policy.needs_certificate() || sources.any(|it| it.needs_certificate());
-            let keys = body_keys(&field, raw, route, rule, covered.get(&*rule.id), rules);
+            let keys = body_keys(&field, raw, route, rule, rules);
             let body = body_reader(keys, &rule.limits, one.action.body_bytes_max());
             one.admission =
                 admission(&rule.limits, body, before_auth, refunds, &raw.listeners.edge);

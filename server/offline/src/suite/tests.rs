@@ -30,6 +30,7 @@ providers:
   corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {tier: [plan], client_prefix: ''}}}
 tiers: {pro: {plan: 3/min}}
 limits: {plan: {by: [client], rate: 1/min}, org: {by: ['claim:org'], rate: 1/min}}
+authorization: {path_suffixes: false}
 routes:
   - {id: api, auth: keys, limits: [plan], upstream: shop}
   - {id: staff, match: {path: /staff}, auth: staff, upstream: shop}
@@ -65,7 +66,7 @@ providers:
   corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {user_prefix: 'corp:', client_prefix: 'corp:'}}}
   other: {jwt: {issuer: 'https://other.test', audiences: [api]}}
 requirements: {both: {all: [keys, corp]}, either: {any: [corp, other]}}
-authorization: {revoked: [{issuer: 'https://idp.test', id: stolen}]}
+authorization: {path_suffixes: false, revoked: [{issuer: 'https://idp.test', id: stolen}]}
 routes:
   - {id: both, auth: both, upstream: shop}
   - {id: keys, match: {path: /keys}, auth: keys, upstream: shop}
@@ -229,6 +230,7 @@ limits:
   calls: {by: [client], limit: 2, window: month, metered: true}
   credits: {by: [client], limit: 0, window: never}
   tokens: {by: [client], limit: 1000, window: 1h}
+authorization: {path_suffixes: false}
 routes:
   - {id: api, auth: keys, limits: [{name: calls, else: credits}], upstream: shop}
   - {id: chat, match: {path: /chat}, auth: keys,
@@ -259,6 +261,7 @@ limits:
   one: {concurrent: 1}
   serial: {concurrent: 1, wait: 3s}
   paced: {rate: 10/s, burst: 1, wait: 200ms}
+authorization: {path_suffixes: false}
 routes:
   - {id: one, auth: none, limits: [one], upstream: shop}
   - {id: serial, match: {path: /serial}, auth: none, limits: [serial], upstream: shop}

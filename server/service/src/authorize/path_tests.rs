@@ -10,7 +10,9 @@ use tollgate_core::time::Wall;
 use super::*;
 
 const CONFIG: &str = "
-authorization: {allow_path_forms: [encoded_slash, double_encoding, empty_segments]}
+authorization:
+  allow_path_forms: [encoded_slash, double_encoding, empty_segments]
+  path_suffixes: false
 routes:
   - {id: sum, match: {path: /a+b}, auth: none}
   - {id: admin, match: {path: /admin/*}, auth: none}

@@ -23,6 +23,7 @@ limits:
 providers:
   mesh: {certificate: {trust: ["spiffe://prod/"]}}
   keys: {api_key: {}}
+authorization: {form_methods: false}
 routes:
   - {id: open, match: {path: /open/*}, auth: none, limits: [all]}
   - {id: mesh, match: {path: /mesh/*}, auth: mesh, limits: [pair], allow: "request.method == 'GET'"}

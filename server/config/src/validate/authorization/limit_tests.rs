@@ -131,7 +131,7 @@ fn routes_inherit_defaults() {
 route_defaults: {auth: deny, limits: [a], allow: 'true', allow_from: [10.0.0.0/8]}
 routes:
   - {id: plain, match: {path: [/a, /b/*]}}
-  - {id: more, match: {path: /c}, auth: none, limits: [b], allow: 'false', allow_from: []}
+  - {id: more, match: {path: /c}, auth: none, limits: [b], allow: 'false', allow_from: [0.0.0.0/0, '::/0']}
   - {id: own, match: {path: /d}, limits: [b, {name: a, cost: 2}]}
   - {id: empty, match: {path: /e}, limits: null}
   - {id: alone, match: {path: /f}, auth: none, inherit: false}",
@@ -141,7 +141,7 @@ routes:
         format!("{} {limits} {} {}", rule.id, rule.allow.len(), rule.allow_from.len())
     });
     let plain = "plain a 1 1";
-    let expected = [plain, plain, "more ab 2 0", "own ba 1 1", "empty a 1 1", "alone  0 0"];
+    let expected = [plain, plain, "more ab 2 2", "own ba 1 1", "empty a 1 1", "alone  0 0"];
     assert_eq!(summary.collect::<Vec<_>>(), expected);
 }
 

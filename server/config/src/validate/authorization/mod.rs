@@ -6,7 +6,6 @@ mod challenges;
 mod claimed_limits;
 mod expressions;
 mod former_names;
-mod host_routes;
 mod http_provider;
 mod introspection;
 mod jwks;
@@ -26,6 +25,7 @@ mod route_limits;
 mod route_rollouts;
 mod routes;
 mod shared_headers;
+mod takeovers;
 mod tenants;
 
 use std::collections::BTreeSet;
@@ -108,6 +108,7 @@ pub(super) fn validate(
     let protected_headers = protected_headers::collect(raw, &providers, &expressions);
     let rules = overlaps::rule_table(root, raw, &routes);
     let kept_headers = KeptHeaders::new(rules.deciding_headers());
+    let included_guards = takeovers::check(root, raw, &routes, &rules);
     let (table, rollouts) =
         route_table::validate(root, raw, &routes, published, &before, &rules, inputs);
     Authorization {
@@ -142,6 +143,7 @@ pub(super) fn validate(
         acme: super::acme::validate(root, raw, inputs),
         retired_limits: raw.retired_limits.as_slice().into(),
         renames,
+        included_guards,
         files: std::mem::take(&mut inputs.key_files),
     }
 }

@@ -84,6 +84,7 @@ pub(super) fn validate(
         ];
         let shadow = expressions.policy(&field.key("shadow_allow"), &route.shadow_allow);
         let first = version_policies(&field, &rollouts, route, expressions);
+        refuse_empty_allow_from(&field.key("allow_from"), route);
         let allow_from = allow_from(&field, &route.allow_from).into();
         let (Some(access), Some(header_policy)) = (access, header_policy) else { continue };
         let rule = Arc::new(Rule {
@@ -108,21 +109,25 @@ pub(super) fn validate(
         section.error(format!("all routes together must have at most {ROUTES_MAX} paths"));
         return Vec::new();
     }
-    let all = routes.iter().map(|(index, matches, _)| (*index, matches)).collect();
-    refuse_unreachable(&section, raw, all);
+    refuse_unreachable(&section, raw, &mut routes);
     routes.into_iter().map(|(_, matches, rule)| (matches, rule)).collect()
 }
 
 /// Reports each route, given with its index in the file, whose requests all go to another
-/// route.
-fn refuse_unreachable(section: &Field<'_>, raw: &RawConfig, mut left: Vec<(usize, &Match)>) {
+/// route. It is removed, so that the others can still be compared.
+fn refuse_unreachable(
+    section: &Field<'_>,
+    raw: &RawConfig,
+    left: &mut Vec<(usize, Match, Arc<Rule>)>,
+) {
     // More are not shown, and each costs a look at all routes.
     for _ in 0..ISSUES_MAX {
-        let matches = left.iter().map(|(_, matches)| ((*matches).clone(), ()));
+        let matches = left.iter().map(|(_, matches, _)| (matches.clone(), ()));
         let Err(UnreachableRoute { route, by }) = Routes::new(matches.collect()) else {
             return;
         };
-        let (by, (route, matches)) = (left[by].0, left.remove(route));
+        let by = left[by].0;
+        let (route, matches, _) = left.remove(route);
         let [id, other] = [route, by].map(|index| excerpt(&raw.routes[index].id));
         let subject = match raw.routes[route].matches.path {
             RawPaths::One(_) => format!("route `{id}`"),
@@ -132,6 +137,17 @@ fn refuse_unreachable(section: &Field<'_>, raw: &RawConfig, mut left: Vec<(usize
         section.index(route).reject(
             format!("{subject} is unreachable: route `{other}` ({by}) matches all of its requests"),
             "give the two routes different `match` conditions, or remove one",
+        );
+    }
+}
+
+/// Removing the last entry must not open what the list has guarded.
+fn refuse_empty_allow_from(field: &Field<'_>, route: &RawRoute) {
+    if route.allow_from.is_empty() && field.is_written() {
+        field.reject_if_decoded(
+            "an empty `allow_from` would allow all addresses",
+            "to allow none, write `auth: deny` in its place; to allow all, remove the key, or \
+             override a default with `allow_from: [0.0.0.0/0, \"::/0\"]`",
         );
     }
 }

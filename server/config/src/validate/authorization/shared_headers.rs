@@ -35,7 +35,7 @@ pub(super) struct SharedHeaders<'a> {
 
 /// An endpoint's host and port, in one spelling.
 #[derive(PartialEq, Eq, Hash)]
-struct Server {
+pub(super) struct Server {
     host: String,
     /// Whether DNS says where the host is.
     is_name: bool,
@@ -206,7 +206,7 @@ fn fold(name: &str) -> String {
 }
 
 /// Every upstream that can get a route's requests; none if another proxy chooses it.
-fn upstreams<'a>(rollouts: &RouteRollouts<'a>, route: &'a RawRoute) -> Vec<&'a str> {
+pub(super) fn upstreams<'a>(rollouts: &RouteRollouts<'a>, route: &'a RawRoute) -> Vec<&'a str> {
     let mut names = Vec::new();
     if let Some(forward) = &route.upstream {
         names.push(&*forward.service);
@@ -224,7 +224,7 @@ fn upstreams<'a>(rollouts: &RouteRollouts<'a>, route: &'a RawRoute) -> Vec<&'a s
 
 /// An upstream's servers. `None` if an endpoint has a variable, whose value on a standalone edge
 /// the deciding node cannot know.
-fn servers(upstream: &RawUpstream) -> Option<Vec<Server>> {
+pub(super) fn servers(upstream: &RawUpstream) -> Option<Vec<Server>> {
     let server = |text: &String| {
         let address = endpoints::address(text).filter(|_| !text.contains('$'))?;
         let (host, port) = address.rsplit_once(':')?;
