@@ -42,7 +42,12 @@ impl Handle<op::CreateToken> for &AccessControl {
     async fn handle(self, op: op::CreateToken, call: &Call) -> ApiResult<TokenCreated> {
         let Write { actor, dry_run } = call.write(op.dry_run);
         let op::CreateTokenRequest { name, role, permissions, expires_seconds } = op.body;
-        let ttl = expires_seconds.map_or(Some(TTL_DEFAULT), |it| it.map(Duration::from_secs));
+        let ttl = match expires_seconds {
+            Some(seconds) => seconds.map(Duration::from_secs),
+            None if role.is_some() => Some(TTL_DEFAULT),
+            // A caller's token stands in a proxy's file, and its expiry would stop all traffic.
+            None => None,
+        };
         let spec = TokenSpec { name, role, permissions: permissions.into_iter().collect(), ttl };
         let end_with_node = !self.persists_tokens();
         if dry_run {

@@ -112,9 +112,10 @@ enum TokenCommand {
         /// permissions
         #[arg(long = "permission", value_name = "PERMISSION")]
         permissions: Vec<Permission>,
-        /// Lifetime, from `1s` to `3650d`, or `never`
-        #[arg(long, value_name = "TIME", default_value = "90d", value_parser = parse_ttl)]
-        expires: Ttl,
+        /// Lifetime, from `1s` to `3650d`, or `never` [default: `never` for the role `caller`, else
+        /// `90d`]
+        #[arg(long, value_name = "TIME", value_parser = parse_ttl)]
+        expires: Option<Ttl>,
         /// Print the result without creating a token
         #[arg(long)]
         dry_run: bool,
@@ -202,7 +203,7 @@ impl AdminArgs {
                     name: name.clone(),
                     role: role.role(),
                     permissions: permissions.clone(),
-                    expires_seconds: Some(expires.0.map(|ttl| ttl.as_secs())),
+                    expires_seconds: expires.map(|ttl| ttl.0.map(|ttl| ttl.as_secs())),
                 };
                 let body = client.call(&op::CreateToken { dry_run: *dry_run, body })?;
                 // Print the token rather than its name: it cannot be retrieved later.

@@ -51,7 +51,8 @@ pub struct CreateTokenRequest {
     /// Permissions in addition to those of the role.
     #[serde(default)]
     pub permissions: Vec<Permission>,
-    /// Time until the token expires. Default: 90 days. Null means never.
+    /// Time until the token expires. Null means never. Default: 90 days with a `role`, and
+    /// otherwise never.
     #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::tokens::TTL_MAX.as_secs())))]
     pub expires_seconds: Option<Option<u64>>,

@@ -23,8 +23,8 @@ const CREATE_KEY: &str = "\
 In another terminal, create an API key:
   KEY=$(tollgate keys create --client acme -o name)";
 
-const CREATE_TOKEN: &str = r"  TOKEN=$(tollgate admin token create --name my-service --role caller \
-    --expires never -o name)";
+const CREATE_TOKEN: &str =
+    "  TOKEN=$(tollgate admin token create --name my-service --role caller -o name)";
 
 const SIX_REQUESTS: &str = r"  for i in 1 2 3 4 5 6; do
     curl -s -o /dev/null -w '%{http_code}\n'";

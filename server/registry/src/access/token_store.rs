@@ -23,7 +23,7 @@ use crate::events::{self, log};
 /// The most tokens, expired ones included: far more than people and services.
 pub(crate) const TOKENS_MAX: usize = 1_000;
 
-/// The default token lifetime.
+/// The default lifetime of a token that has a role on the admin API.
 pub const TTL_DEFAULT: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// A stored token. Times are whole seconds since the UNIX epoch.
