@@ -223,24 +223,25 @@ impl<'a> Plan<'a> {
         let matched = domain.rules.find(entries, |_| ());
         if let Some(Override::PerUnit { requests_per_unit, window }) = descriptor.limit_override {
             // An override must not switch a meter off, so it counts beside a billed rule.
-            let is_billed =
-                |it: &Limit| matches!(it.bound, Bound::Limited(quota) if quota.is_billed());
             let keeps_rule =
                 matched.as_ref().is_some_and(|it| it.node.limits.iter().any(is_billed));
             let quota = Quota::per_window(requests_per_unit.into(), window);
-            let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
-            let key =
-                bucket_key(domain, entries, None, &quota, if keeps_rule { u8::MAX } else { 0 });
-            let (domain, limit, first_shared) = (domain.tag(), None, None);
-            let operation =
-                Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
-            self.operations.push(operation);
+            let index = if keeps_rule { u8::MAX } else { 0 };
+            self.operations.push(override_operation(domain, label, quota, charge, index));
             if !keeps_rule {
                 return Item::Counted(start..start + 1);
             }
         }
-        let Some(matched) = matched else {
-            return Item::Unmatched;
+        let mut is_by_name = false;
+        let matched = match matched {
+            Some(matched) if !matched.node.limits.is_empty() => matched,
+            _ if request.domain == NAMED_DOMAIN
+                && let Some(matched) = domain.rules.find_by_name(entries) =>
+            {
+                is_by_name = true;
+                matched
+            }
+            _ => return Item::Unmatched,
         };
         for (index, limit) in matched.node.limits.iter().enumerate() {
             replaced.extend(limit.replaces.iter());
@@ -252,7 +253,8 @@ impl<'a> Plan<'a> {
                 _ => quota,
             };
             let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
-            let (key, label, first_shared) = match &limit.named {
+            let named = if is_by_name { &limit.signature } else { &limit.named };
+            let (key, label, first_shared) = match named {
                 None => {
                     let key = bucket_key(domain, entries, Some(&matched), &quota, index as u8);
                     (key, label, matched.shared(0))
@@ -271,9 +273,6 @@ impl<'a> Plan<'a> {
             let operation =
                 Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
             self.operations.push(operation);
-        }
-        if start == self.operations.len() {
-            return Item::Unmatched;
         }
         Item::Counted(start..self.operations.len())
     }
@@ -304,6 +303,24 @@ impl<'a> Plan<'a> {
         }
         self.operations = retained;
     }
+}
+
+fn is_billed(limit: &Limit) -> bool {
+    matches!(limit.bound, Bound::Limited(quota) if quota.is_billed())
+}
+
+/// The operation of a limit that the caller has supplied.
+fn override_operation<'a>(
+    domain: &Domain,
+    label: Label<'a>,
+    quota: Quota,
+    charge: Charge,
+    index: u8,
+) -> Operation<'a> {
+    let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
+    let key = bucket_key(domain, label.entries, None, &quota, index);
+    let domain = domain.tag();
+    Operation { key, quota, charge, domain, limit: None, label, first_shared: None, tier: None }
 }
 
 /// The key of a limit that bounds the values of each client. Its high half is the client's.

@@ -51,6 +51,14 @@ pub struct RawResponse {
     pub body: Bytes,
 }
 
+impl RawResponse {
+    /// Whether it denies a rate-limit call without deciding it: `OVER_LIMIT`, and no statuses.
+    #[must_use]
+    pub fn is_undecided_denial(&self) -> bool {
+        self.code == tonic::Code::Ok && self.body == framed(&[0x08, 0x02])
+    }
+}
+
 /// One HTTP/2 connection; it ends when it is dropped.
 #[derive(Debug)]
 pub struct RawGrpc {

@@ -75,6 +75,9 @@ pub struct Limit {
     pub thresholds: Option<Thresholds>,
     /// Counts in the buckets of a named limit instead of its own.
     pub named: Option<NamedLimitRef>,
+    /// The stored name and the keys of a named limit. [`Self::named`] has them only if they differ
+    /// from the rule's path, because a descriptor in the order of that path is quicker to hash.
+    pub signature: Option<NamedLimitRef>,
     /// Whether the limit's name in statistics depends on the request: see
     /// [`Rules::statistics_levels`]. Given by the set.
     pub has_dynamic_stats: bool,
@@ -136,6 +139,7 @@ impl Limit {
             calendar: None,
             thresholds: None,
             named: None,
+            signature: None,
             has_dynamic_stats: false,
             id: 0,
         }

@@ -10,7 +10,7 @@
 
 use hashbrown::HashTable;
 
-use super::{Limit, Pattern};
+use super::{Limit, NAMED_KEY, Pattern};
 use crate::entry::Entry;
 
 /// One level of the tree: sibling nodes in the order in which the file has them.
@@ -170,6 +170,29 @@ impl Rules {
             level = &node.rules;
         }
         None
+    }
+
+    /// In the rules of named limits, the node that has the limit of this name.
+    pub fn named(&self, name: &str) -> Option<&Node> {
+        let mut node = self.next(Entry { key: NAMED_KEY, value: name })?;
+        while node.limits.is_empty() {
+            node = node.rules.nodes.first()?;
+        }
+        Some(node)
+    }
+
+    /// In the rules of named limits, the limit that these entries name, if they have all its keys
+    /// in any order.
+    #[cold]
+    pub fn find_by_name(&self, entries: &[Entry<'_>]) -> Option<RuleMatch<'_>> {
+        let name = entries.iter().find(|entry| entry.key == NAMED_KEY)?;
+        let node = self.named(name.value)?;
+        let signature = node.limits.first()?.signature.as_ref()?;
+        let is_sent = |key: &str| entries.iter().any(|entry| entry.key == key);
+        if !signature.by.iter().all(|key| is_sent(key)) {
+            return None;
+        }
+        Some(RuleMatch { node, shared: Vec::new() })
     }
 
     fn next(&self, entry: Entry<'_>) -> Option<&Node> {

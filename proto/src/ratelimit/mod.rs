@@ -5,6 +5,7 @@
 
 mod headers;
 mod metadata;
+mod raw;
 mod read;
 mod view;
 mod write;
@@ -12,6 +13,7 @@ mod write;
 pub use crate::RequestBounds;
 pub use headers::{HeaderNames, add_headers, encode_headers};
 pub use metadata::dynamic_metadata;
+pub use raw::{RawCodec, RawRequest, escape_invalid};
 pub use read::{RequestError, descriptors, entries};
 pub use view::RequestView;
 pub use write::{encode_response, response};

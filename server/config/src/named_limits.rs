@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_core::descriptor::Entry;
 use tollgate_core::limit::{
     Bound, Calendar, Domain, DuplicateKeyError, Limit, LimitSet, Mode, NAMED_DOMAIN, NAMED_KEY,
     NamedLimitRef, Node, OnUnavailable, Quota, Rules, Thresholds,
@@ -54,6 +53,10 @@ pub(super) fn add(
         path.push('.');
         path.push_str(key);
     }
+    let signature = NamedLimitRef {
+        name: aliases.first().map_or_else(|| name.into(), Arc::clone),
+        by: by.iter().map(|key| key.as_str().into()).collect(),
+    };
     let limit = Limit {
         name: Some(name.into()),
         shadow,
@@ -64,10 +67,8 @@ pub(super) fn add(
         is_hidden,
         calendar,
         thresholds,
-        named: aliases.first().map(|stored| NamedLimitRef {
-            name: Arc::clone(stored),
-            by: by.iter().map(|key| key.as_str().into()).collect(),
-        }),
+        named: if aliases.is_empty() { None } else { Some(signature.clone()) },
+        signature: Some(signature),
         ..Limit::new(Bound::Limited(quota), Arc::from(path))
     };
     for former in aliases.iter().filter(|it| ***it != *name) {
@@ -103,16 +104,8 @@ fn add_rule(
 
 /// The limit `name` of these rules, with its stored name and the keys that it counts by.
 pub(super) fn find<'a>(rules: &'a Rules, name: &str) -> Option<(&'a Limit, NamedLimitRef)> {
-    let entry = Entry { key: NAMED_KEY, value: name };
-    let mut node = rules.find(&[entry], |_| ())?.node;
-    let mut by = Vec::new();
-    while node.limits.is_empty() {
-        node = node.rules.nodes().first()?;
-        by.push(Arc::from(&*node.key));
-    }
-    let limit = node.limits.first()?;
-    let name = limit.named.as_ref().map_or_else(|| name.into(), |it| Arc::clone(&it.name));
-    Some((limit, NamedLimitRef { name, by: by.into() }))
+    let limit = rules.named(name)?.limits.first()?;
+    Some((limit, limit.signature.clone()?))
 }
 
 /// The names of all limits of these rules.

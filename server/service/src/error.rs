@@ -37,6 +37,18 @@ impl CallError {
         }
     }
 
+    /// Whether Envoy gets `OVER_LIMIT` instead of this error, for which it would forward the request.
+    /// Only an outage is left to its failure mode.
+    pub(crate) fn is_denial(&self) -> bool {
+        match self {
+            // No request makes Envoy send these, and other callers know the reference's errors.
+            Self::Malformed(_)
+            | Self::Refused(RequestError::EmptyDomain | RequestError::NoDescriptors) => false,
+            Self::Refused(_) | Self::OverBudget(_) => true,
+            Self::Unavailable(error) => !error.is_outage(),
+        }
+    }
+
     /// Counts the error under its reason in the metrics of one API.
     pub(crate) fn count_by_reason(&self, decisions: &DecisionMetrics) {
         // The budget counts its own refusals: most such calls never reach an adapter.

@@ -17,6 +17,10 @@ tollgate_runtime::declare_events! {
         /// the caller an admin token, or raise `counter_store.anonymous_reservations_percent`.
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
+        /// A proxy's call could not be decided, so its request was denied: the call is oversized or
+        /// unreadable, its token is refused, it names an unknown limit, or a memory bound is
+        /// reached. Action: See `error`.
+        pub(crate) CALL_DENIED = WARN "call_denied" [api, reason, error, number],
         /// A rate-limit call with a `hits_addend` was denied, and the limit did not record those hits.
         /// That is right for a cost that is sent before the request runs. Action: If Envoy sends it
         /// with `apply_on_stream_done`, set `overdraft: true` on the limit.

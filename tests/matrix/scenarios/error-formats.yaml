@@ -26,7 +26,7 @@ steps:
     expect:
       status: 401
       www-authenticate: Bearer
-      cache-control: private
+      cache-control: "*"    # `private`, or `no-store` with forward auth
       body: {code: unauthenticated, message: <a valid credential is required>, id: '"7', ip: 192.0.2.1, wait: null}
   - {request: /formatted/7, jwt: {sub: ann}, expect: {status: 200}}
   - request: /formatted/7

@@ -25,7 +25,7 @@ async fn expect_error_page(proxy: &Proxy, kind: Kind) -> anyhow::Result<()> {
     for (name, value) in [
         ("content-type", "text/html; charset=utf-8"),
         ("x-content-type-options", "nosniff"),
-        ("cache-control", "private"),
+        ("cache-control", "no-store"),
         ("www-authenticate", "Bearer"),
     ] {
         ensure!(response.headers.get_all(name).iter().eq([value]), "{name}: {response:?}");

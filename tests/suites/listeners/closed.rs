@@ -77,7 +77,6 @@ async fn every_service_needs_a_callers_token() -> anyhow::Result<()> {
         (&[("authorization", &*viewer)], Code::PermissionDenied, 403),
     ] {
         for method in [
-            RATE_LIMIT,
             "/tollgate.v1.Decisions/Commit",
             "/tollgate.v1.Decisions/CheckStream",
             "/tollgate.v1.Leases/Renew",
@@ -91,6 +90,9 @@ async fn every_service_needs_a_callers_token() -> anyhow::Result<()> {
             call.send(framed(&[])).await?;
             ensure!(call.finish().await?.code == code, "{method} {headers:?}");
         }
+        let mut call = grpc.open_with(RATE_LIMIT, headers)?;
+        call.send(framed(&[])).await?;
+        ensure!(call.finish().await?.is_undecided_denial(), "{headers:?}");
         for path in ["/json", "/v1/check", "/v1/peek", "/v1/reserve", "/v1/commit"] {
             let response = http::post(node.http_addr(), path, headers, CHECK).await?;
             ensure!(response.status == status, "{path}: {response:?}");
@@ -136,12 +138,11 @@ async fn certificate_replaces_the_token() -> anyhow::Result<()> {
     let node = node.file("cert", &server.cert).file("key", &server.key).file("ca", &ca.pem());
     let node = node.start().await?;
     let message = rls::request("any", &[("a", "b")]).encode_to_vec();
-    for (client, code, status) in
-        [(Some(&client), Code::Ok, 200), (None, Code::Unauthenticated, 401)]
-    {
+    for (client, status) in [(Some(&client), 200), (None, 401)] {
         let stream = ca.connect_as(node.decide_addr(), "localhost", client, &[b"h2"]).await?;
         let mut grpc = RawGrpc::from_stream(stream, node.decide_addr()).await?;
-        ensure!(grpc.call(RATE_LIMIT, &message).await?.code == code);
+        let response = grpc.call(RATE_LIMIT, &message).await?;
+        ensure!(response.code == Code::Ok && response.is_undecided_denial() == client.is_none());
         let at = node.http_addr();
         let stream = ca.connect_as(at, "localhost", client, &[]).await?;
         let response = http::send_over(stream, at, Method::POST, "/v1/check", &[], CHECK.into());

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tollgate_proto::ratelimit::RawRequest;
 use tollgate_tests::http;
 use tollgate_tests::raw_grpc::{CALL_TIMEOUT, RawGrpc, RawResponse, framed};
 use tollgate_tests::rls::{
@@ -24,15 +25,10 @@ const MEGABYTE: usize = 1024 * 1024;
 /// The start of every HTTP/2 connection.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Acceptable status codes for malformed input.
-const REFUSALS: [Code; 6] = [
-    Code::InvalidArgument,
-    Code::ResourceExhausted,
-    Code::OutOfRange,
-    Code::Unknown,
-    Code::Internal,
-    Code::Unimplemented, // of a compression
-];
+/// Only a call without a domain or descriptors gets an error, as in envoyproxy/ratelimit.
+fn is_refused(response: &RawResponse) -> bool {
+    response.is_undecided_denial() || response.code == Code::Unknown
+}
 
 /// A node that receives hostile input.
 struct Target {
@@ -56,7 +52,7 @@ impl Target {
     async fn expect_refused(&mut self, what: &str, message: &[u8]) -> anyhow::Result<RawResponse> {
         let response = self.raw().await?.call(SHOULD_RATE_LIMIT, message).await;
         let response = response.with_context(|| what.to_owned())?;
-        ensure!(REFUSALS.contains(&response.code), "{what}: {response:?}");
+        ensure!(is_refused(&response), "{what}: {response:?}");
         self.honest.expect_served().await.with_context(|| format!("after {what}"))?;
         Ok(response)
     }
@@ -72,9 +68,10 @@ async fn random_bytes_are_refused() -> anyhow::Result<()> {
         let response = raw.call(SHOULD_RATE_LIMIT, &bytes).await;
         let response = response.with_context(|| format!("round {round}: {bytes:?}"))?;
         // By chance the bytes may be a request; then any answer will do.
-        let sensible = RateLimitRequest::decode(&*bytes)
+        let sensible = RawRequest::decode(&*bytes)
+            .map(RateLimitRequest::from)
             .is_ok_and(|request| !request.domain.is_empty() && !request.descriptors.is_empty());
-        let refused = REFUSALS.contains(&response.code);
+        let refused = is_refused(&response);
         ensure!(refused || sensible, "round {round}: {bytes:?}: {response:?}");
     }
     target.honest.expect_served().await
@@ -97,23 +94,20 @@ async fn mutated_requests_are_answered() -> anyhow::Result<()> {
         bytes.truncate(bytes.len() - seed.below(4));
         let response = raw.call(SHOULD_RATE_LIMIT, &bytes).await;
         let response = response.with_context(|| format!("round {round}: {bytes:?}"))?;
-        let malformed = RateLimitRequest::decode(&*bytes).is_err();
-        ensure!(
-            !malformed || REFUSALS.contains(&response.code),
-            "round {round}: {bytes:?}: {response:?}"
-        );
+        let malformed = RawRequest::decode(&*bytes).is_err();
+        ensure!(!malformed || is_refused(&response), "round {round}: {bytes:?}: {response:?}");
     }
     target.honest.expect_served().await
 }
 
 #[tokio::test]
-async fn undefined_unit_is_invalid_argument() -> anyhow::Result<()> {
+async fn undefined_unit_is_denied() -> anyhow::Result<()> {
     let mut target = Target::start().await?;
     for unit in [99, 0, -1, i32::MAX] {
         let sent = rls::overridden(request("honest", &[("client", "hostile")]), 10, unit);
         let response =
             target.expect_refused(&format!("unit {unit}"), &sent.encode_to_vec()).await?;
-        ensure!(response.code == Code::InvalidArgument, "unit {unit}: {response:?}");
+        ensure!(response.is_undecided_denial(), "unit {unit}: {response:?}");
     }
     Ok(())
 }
@@ -166,7 +160,7 @@ async fn malformed_frames_are_refused() -> anyhow::Result<()> {
     ] {
         let response = target.raw().await?.call_unframed(SHOULD_RATE_LIMIT, frame).await;
         let response = response.with_context(|| what.to_owned())?;
-        ensure!(REFUSALS.contains(&response.code), "{what}: {response:?}");
+        ensure!(is_refused(&response), "{what}: {response:?}");
         target.honest.expect_served().await.with_context(|| format!("after {what}"))?;
     }
     Ok(())

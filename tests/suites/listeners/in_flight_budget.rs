@@ -92,14 +92,14 @@ async fn is_over_budget(fixture: &AttackFixture) -> anyhow::Result<bool> {
     }
     // An answer to a later call: the first pieces have arrived.
     raw.call_unframed(SHOULD_RATE_LIMIT, message.clone()).await?;
-    let mut last = None;
+    let mut is_refused = false;
     for mut call in calls {
         call.send(message.slice(7..)).await?;
-        let code = call.finish().await?.code;
-        ensure!(matches!(code, Code::Ok | Code::ResourceExhausted), "{code:?}");
-        last = Some(code);
+        let response = call.finish().await?;
+        ensure!(response.code == Code::Ok, "{response:?}");
+        is_refused = response.is_undecided_denial();
     }
-    Ok(last == Some(Code::ResourceExhausted))
+    Ok(is_refused)
 }
 
 #[tokio::test]
@@ -228,6 +228,6 @@ async fn dripping_message_times_out() -> anyhow::Result<()> {
         call.finish().await
     };
     let response = fixture.run_attack(GROWTH_MAX, drips).await?;
-    ensure!(response.code == Code::DeadlineExceeded, "{response:?}");
+    ensure!(response.is_undecided_denial(), "{response:?}");
     Ok(())
 }

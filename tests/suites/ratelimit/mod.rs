@@ -11,4 +11,5 @@ mod negative_hits;
 mod reference_example;
 mod reservations;
 mod semantics;
+mod spoiled_calls;
 mod through_envoy;

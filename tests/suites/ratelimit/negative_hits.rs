@@ -38,7 +38,7 @@ fn token(node: &Tollgate, role: &[&str]) -> anyhow::Result<String> {
     Ok(created["token"].as_str().context("no token")?.to_owned())
 }
 
-/// Whether the request is admitted, or the code of its error.
+/// Whether the request is admitted, or the code of its error. That of an undecided denial is OK.
 async fn call(
     client: &mut RateLimitServiceClient<Channel>,
     message: RateLimitRequest,
@@ -49,6 +49,10 @@ async fn call(
         request.metadata_mut().insert("authorization", format!("Bearer {token}").parse()?);
     }
     Ok(match client.should_rate_limit(request).await {
+        Ok(response) if response.get_ref().statuses.is_empty() => {
+            anyhow::ensure!(!rls::admitted(response.get_ref())?);
+            Err(Code::Ok)
+        }
         Ok(response) => Ok(rls::admitted(response.get_ref())?),
         Err(status) => Err(status.code()),
     })
@@ -75,8 +79,8 @@ async fn expect_guarded(
         (rls::overridden(named(), 9, YEAR), &refund),
         (rls::overridden(by_rule(), 9, YEAR), &refund),
     ] {
-        assert_eq!(call(client, message.clone(), None).await?, Err(Code::Unauthenticated));
-        assert_eq!(call(client, message, Some(lacking)).await?, Err(Code::PermissionDenied));
+        assert_eq!(call(client, message.clone(), None).await?, Err(Code::Ok));
+        assert_eq!(call(client, message, Some(lacking)).await?, Err(Code::Ok));
     }
     assert_eq!(call(client, named(), None).await?, Ok(false));
     assert_eq!(call(client, rls::overridden(by_rule(), 9, YEAR), Some(&inline)).await?, Ok(true));
@@ -116,7 +120,7 @@ async fn agent_does_not_lend_its_permissions() -> anyhow::Result<()> {
     std::fs::write(node.dir().join("token"), token(&node, &["operator"])?)?;
     let agent = Agent::start(node.dir(), "x", &[node.decide_addr()], keys, SECTIONS).await?;
     let client = &mut RateLimitServiceClient::connect(agent.endpoint()?).await?;
-    assert_eq!(call(client, negative(named()), None).await?, Err(Code::Unauthenticated));
+    assert_eq!(call(client, negative(named()), None).await?, Err(Code::Ok));
     // Nor do the counters of `on_unavailable: local` take a refund.
     node.kill()?;
     assert_eq!(call(client, negative(named()), None).await?, Err(Code::Unavailable));

@@ -12,6 +12,7 @@ use tollgate_proto::json;
 use tollgate_proto::ratelimit::{self, RequestBounds};
 use tollgate_service::decide::{CallOptions, DecideError, Decider};
 use tollgate_service::ledger::LedgerView;
+use tollgate_service::long_values::shorten_values;
 use tollgate_telemetry::time_format;
 
 use crate::counters::format_key;
@@ -26,6 +27,8 @@ pub(crate) async fn explain(
 ) -> ApiResult<Explained> {
     let refuse = |refusal: ratelimit::RequestError| ApiError::bad_request(refusal.to_string());
     let message = json::parse_request(body).map_err(ApiError::bad_request)?;
+    let active = decider.active();
+    let message = shorten_values(&message, bounds, &active.limits);
     let entries = ratelimit::entries(&message, bounds).map_err(refuse)?;
     let descriptors = ratelimit::descriptors(&message, &entries).map_err(refuse)?;
     let request = Request {
@@ -33,7 +36,6 @@ pub(crate) async fn explain(
         descriptors: &descriptors,
         hits_addend: message.hits_addend.into(),
     };
-    let active = decider.active();
     if !active.can_decide(request.domain) {
         return Err(DecideError::NotLoaded.into());
     }

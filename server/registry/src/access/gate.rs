@@ -140,8 +140,7 @@ impl Gate {
 }
 
 impl AccessControl {
-    /// A warning about a gate's recent refusal. Envoy's rate-limit filter hides one by default: it
-    /// forwards the request.
+    /// A warning about a gate's recent refusal. Its proxy shows only a denial.
     pub fn refusal_warning(&self) -> Option<String> {
         let Refusal { at, listener, peer, error } = (*self.last_refusal.lock())?;
         let age = self.clock.monotonic().since(at);
@@ -149,8 +148,7 @@ impl AccessControl {
         let source = peer.map(|peer| format!(" from {peer}")).unwrap_or_default();
         (age < WARNING_PERIOD).then(|| {
             format!(
-                "the `{listener}` listener refused a call{source} {}s ago, which a proxy that \
-                 fails open forwards uncounted; {error}",
+                "the `{listener}` listener refused a call{source} {}s ago; {error}",
                 age.as_secs()
             )
         })

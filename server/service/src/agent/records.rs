@@ -83,6 +83,7 @@ impl RecordFollower {
             result = self.refresh(nodes, &node).await;
         }
         metrics::set_agent_connected(result.is_ok());
+        nodes.note_poll(&result);
         let Err(error) = result else {
             self.registry.set_fenced(false);
             node.health().set_failing(false);

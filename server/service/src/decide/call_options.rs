@@ -9,6 +9,7 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::plan::{Item, Plan};
 use tollgate_core::time::Monotonic;
 
+use super::unknown_limits::has_unknown_limit;
 use super::{CallSource, Credential, Decider};
 use crate::snapshot::{ActiveConfig, RecordUse};
 
@@ -75,6 +76,9 @@ impl CallOptions {
             // An agent's file defines the limits otherwise. An item without a charge is denied.
             plan.operations.clear();
             plan.items.fill(Item::Counted(0..0));
+        }
+        if !self.is_route && has_unknown_limit(request, &plan) {
+            decider.deny_unknown_limit(active, request, self.source.as_ref(), &mut plan);
         }
         if plan.is_billed {
             self.add_tier(active, &mut plan);

@@ -18,6 +18,7 @@ use tollgate_proto::agent::DecideRequest;
 use tollgate_runtime::boxed::out_of_line;
 
 use super::call_options::names_cost;
+use super::unknown_limits::has_unknown_limit;
 use super::{CallOptions, DecideError, Decider, HoldRequest, Shortage, permissions};
 use crate::ledger::leases::add_slices_to_remaining;
 use crate::ledger::{Backend, LedgerError, LedgerReply, LocalLedger, NodeClient};
@@ -305,8 +306,8 @@ impl Decider {
                 };
                 Ok((charged, response.hold.map(Into::into)))
             }
-            // An unknown domain has no `on_unavailable`, and its limits may exist at the nodes.
-            Err(error) if plan.domain.is_none() => Err(error),
+            // An unknown domain or limit has no `on_unavailable`, and may exist at the nodes.
+            Err(error) if plan.domain.is_none() || has_unknown_limit(request, plan) => Err(error),
             Err(error) => {
                 let id = hold.and_then(|hold| hold.left_to_sender(options.decision, error));
                 Ok((self.fall_back(plan, active, error, false)?, id))

@@ -21,17 +21,20 @@ mod reserve;
 mod settle;
 mod slot_wait;
 mod statistics;
+mod unknown_limits;
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use arc_swap::Guard;
 use tollgate_config::OriginBounds;
 use tollgate_core::command::{Call, Command};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Now};
 use tollgate_nodes::{Nodes, Settings};
-use tollgate_telemetry::activity::Activity;
+use tollgate_telemetry::activity::{Activity, Api};
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
 use tollgate_telemetry::statistics::{Statistics, Totals};
 use tollgate_telemetry::trace::Tracer;
@@ -62,6 +65,7 @@ use crate::ledger::{
     ReplicatedStore, StoredCounters,
 };
 pub use crate::origin::Origin;
+use crate::refusal_log::RefusalLog;
 use crate::slot_queue::{Pace, SlotQueue};
 use crate::snapshot::{ActiveConfig, ConfigStore};
 
@@ -77,6 +81,7 @@ pub struct Decider {
     called_nodes: Arc<Nodes>,
     backlog: Arc<Backlog>,
     slot_queue: SlotQueue,
+    refusals: RefusalLog,
 }
 
 impl Decider {
@@ -137,6 +142,7 @@ impl Decider {
             config,
             called_nodes,
             backlog: Arc::default(),
+            refusals: RefusalLog::default(),
             agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),
@@ -242,6 +248,11 @@ impl Decider {
     /// The requests that wait for slots in this process.
     pub const fn slot_queue(&self) -> &SlotQueue {
         &self.slot_queue
+    }
+
+    /// Logs a call that is denied because it cannot be decided.
+    pub(crate) fn log_refusal(&self, api: Api, reason: ErrorCode, error: &dyn Display) {
+        self.refusals.write(api, reason, error, self.clock().monotonic());
     }
 
     /// See [`ReplicatedStore::invites_calls`].

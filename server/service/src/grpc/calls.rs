@@ -19,21 +19,20 @@ use http::{Request, Response};
 use tollgate_admin_api::role::PermissionSet;
 use tollgate_edge::OpenBodies;
 use tollgate_listen::budget::MeteredBody;
-use tollgate_proto::ext_proc::PROCESS;
 use tollgate_proto::grpc::reject_non_grpc;
 use tollgate_registry::access::Gate;
 use tollgate_runtime::boxed::pin_in_place;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::Router;
 use super::executor::{CallExecutor, CallTask, CallTimeout};
-use super::fail_closed::{refuse_caller, refuser_for};
+use super::fail_closed::Protocol;
 use super::gated_body::GatedBody;
 use super::recv_body::RecvBody;
 use super::responder::{Interrupted, Responder};
 use super::router::HEALTH;
-use super::unary::{UnaryMethod, UnaryServices};
+use super::unary::{HEAD_BYTES_MAX, UnaryMethod, UnaryServices};
+use super::{RateLimit, Router};
 use crate::origin::Origin;
 
 /// Header fields of a call. Envoy sends about ten; each costs about 100 bytes of memory, though a
@@ -100,7 +99,8 @@ impl Calls {
         let mut verified = None;
         if let Some(gate) = &handlers.gate
             && gate.is_closed()
-            && let Some(response) = refusal(gate, &call.head, &mut verified)
+            && let Some(response) =
+                refusal(gate, &handlers.unary.rate_limit, &call.head, &mut verified)
         {
             return handlers.send(call.responder, response);
         }
@@ -136,6 +136,7 @@ impl Calls {
 /// `verified` gets the permissions of an admitted token.
 fn refusal(
     gate: &Gate,
+    service: &RateLimit,
     head: &Parts,
     verified: &mut Option<PermissionSet>,
 ) -> Option<Response<Body>> {
@@ -148,7 +149,13 @@ fn refusal(
         return Some(response);
     }
     let error = gate.admit(Gate::token(&head.headers)).map(|found| *verified = found).err()?;
-    Some(refuse_caller(path, error))
+    Some(Protocol::of(path).refuse_caller(service, error))
+}
+
+fn head_bytes(head: &Parts) -> usize {
+    let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
+    let fields = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
+    target + fields.sum::<usize>()
 }
 
 /// Answers a call whose body is complete, or routes it if `answer` declines.
@@ -170,7 +177,7 @@ fn run_unary(
                 // The caller may be gone.
                 drop(call.responder.send_frame(headers, frame).await);
             }
-            Ok(Some(Err(status))) => handlers.refuse(call, status),
+            Ok(Some(Err(status))) => handlers.send(call.responder, status.into_http()),
             Ok(None) => handlers.route(call),
             Err(Interrupted::OverBudget(error)) => handlers.refuse(call, error.into()),
             Err(Interrupted::Reset) => {}
@@ -181,15 +188,22 @@ fn run_unary(
 impl Handlers {
     /// Has `tonic` answer a call, in a task.
     fn route(self: Rc<Self>, call: Call) {
+        if head_bytes(&call.head) > HEAD_BYTES_MAX {
+            let status = Status::resource_exhausted(format!(
+                "the call's headers exceed {HEAD_BYTES_MAX} bytes"
+            ));
+            return self.refuse(call, status);
+        }
         let Call { mut head, body, mut responder } = call;
         if let Some(response) = reject_non_grpc(&head.method, &head.headers) {
             return self.send(responder, response);
         }
         let path = head.uri.path();
-        if path == PROCESS {
+        let protocol = Protocol::of(path);
+        if protocol == Protocol::ExtProc {
             return self.process(Call { head, body, responder });
         }
-        let (refuse, timeout) = (refuser_for(path), CallTimeout::for_path(path));
+        let timeout = CallTimeout::for_path(path);
         if let Some(origin) = self.origin.filter(|_| NEED_ORIGIN.contains(&path)) {
             head.extensions.insert(origin);
         }
@@ -212,7 +226,9 @@ impl Handlers {
             let response = responder.run_handler(pin!(handler), &handlers.executor).await;
             let response = match response {
                 Ok(Ok(response)) => response,
-                Err(Interrupted::OverBudget(error)) => refuse(error.into()),
+                Err(Interrupted::OverBudget(error)) => {
+                    protocol.refuse(&handlers.unary.rate_limit, error.into())
+                }
                 Err(Interrupted::Reset) => return,
             };
             // The caller may be gone.
@@ -234,11 +250,12 @@ impl Handlers {
         self.executor.spawn_stream(stream, permit);
     }
 
-    /// Fails a call with a status; one of ext_authz or ext_proc gets a denial.
+    /// Fails a call with a status; one of Envoy gets a denial.
     fn refuse(&self, call: Call, status: Status) {
         let Call { head, responder, .. } = call;
         let rejection = reject_non_grpc(&head.method, &head.headers);
-        self.send(responder, rejection.unwrap_or_else(|| refuser_for(head.uri.path())(status)));
+        let refuse = || Protocol::of(head.uri.path()).refuse(&self.unary.rate_limit, status);
+        self.send(responder, rejection.unwrap_or_else(refuse));
     }
 
     fn send(&self, mut responder: Responder, response: Response<Body>) {

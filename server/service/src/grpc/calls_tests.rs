@@ -21,8 +21,9 @@ use super::*;
 use crate::decide::testing::FakeLedger;
 use crate::grpc::Http2Bounds;
 use crate::grpc::executor::CHECK_STREAM;
+use crate::grpc::fail_closed::SHOULD_RATE_LIMIT;
 use crate::grpc::fixture::{self, Client, Reply, head, run};
-use crate::grpc::unary::{CHECK, SHOULD_RATE_LIMIT};
+use crate::grpc::unary::CHECK;
 use crate::snapshot::ActiveConfig;
 
 /// Longer than any test.
@@ -63,7 +64,7 @@ async fn until(condition: impl Fn() -> bool) {
 }
 
 #[test]
-fn call_over_budget_gets_a_status() {
+fn call_over_budget_is_denied() {
     run(async {
         let client = client(FOR_EVER, Http2Bounds::default(), MemoryBudget::new(0), 1_000).await;
         let mut waiting = Vec::new();
@@ -71,9 +72,9 @@ fn call_over_budget_gets_a_status() {
             waiting.push(client.start(head(SHOULD_RATE_LIMIT), &request(), true).await);
         }
         let (last, _) = waiting.pop().unwrap();
-        assert_eq!(Reply::read(last).await.unwrap().code(), Code::ResourceExhausted);
+        assert!(Reply::read(last).await.unwrap().is_undecided_denial());
         let (routed, _open) = client.start(head(SHOULD_RATE_LIMIT), &[], false).await;
-        assert_eq!(Reply::read(routed).await.unwrap().code(), Code::ResourceExhausted);
+        assert!(Reply::read(routed).await.unwrap().is_undecided_denial());
         // E8: an error would allow the request if Envoy fails open.
         let (check, _open) = client.start(head(CHECK), &[], false).await;
         let reply = Reply::read(check).await.unwrap();
@@ -142,15 +143,18 @@ fn many_small_messages_are_all_answered() {
 }
 
 #[test]
-fn too_many_fields_are_refused() {
+fn oversized_heads_are_denied() {
     run(async {
         let client =
             client(Duration::ZERO, Http2Bounds::default(), MemoryBudget::new(0), 1_000).await;
-        let mut head = head(SHOULD_RATE_LIMIT);
+        let mut many = head(SHOULD_RATE_LIMIT);
         for _ in 0..FIELDS_MAX {
-            head.headers_mut().append("a", 1.into());
+            many.headers_mut().append("a", 1.into());
         }
-        assert_eq!(client.call(head, &request()).await.code(), Code::ResourceExhausted);
+        assert!(client.call(many, &request()).await.is_undecided_denial());
+        let mut long = head(SHOULD_RATE_LIMIT);
+        long.headers_mut().insert("tracestate", "a".repeat(60 << 10).parse().unwrap());
+        assert!(client.call(long, &request()).await.is_undecided_denial());
     });
 }
 

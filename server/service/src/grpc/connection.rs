@@ -47,6 +47,10 @@ const SEND_BUFFER_BYTES: usize = 400 << 10;
 /// its code in the cache.
 const BATCH_MAX: usize = 64;
 
+/// Heads up to this size are decoded, so that an oversized call gets a denial and not the error of
+/// `h2`. Envoy takes 60 KiB of headers by default, and copies a client's `tracestate` to its calls.
+const DECODED_HEAD_BYTES_MAX: u32 = 64 << 10;
+
 /// The resource limits of one HTTP/2 connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http2Bounds {
@@ -210,7 +214,7 @@ impl Http2Bounds {
             .data_frame_budget(SMALL_FRAME_BYTES)
             .max_send_buffer_size(SEND_BUFFER_BYTES)
             .max_concurrent_streams(self.streams_max)
-            .max_header_list_size(self.header_bytes_max)
+            .max_header_list_size(self.header_bytes_max.max(DECODED_HEAD_BYTES_MAX))
             .max_pending_accept_reset_streams(self.resets_max)
             .max_local_error_reset_streams(Some(self.resets_max));
         builder

@@ -14,8 +14,8 @@ use tollgate_listen::tls::{KeyPairFiles, Protocol, Tls};
 
 use super::*;
 use crate::authorize::testing;
+use crate::grpc::fail_closed::SHOULD_RATE_LIMIT;
 use crate::grpc::fixture::{self, Client, head, run};
-use crate::grpc::unary::SHOULD_RATE_LIMIT;
 
 /// Far above every bound here: what takes this long has no end.
 const FOR_EVER: Duration = Duration::from_secs(20);

@@ -66,6 +66,8 @@ struct Shared {
     waiting: Cell<u32>,
     /// Whether the call that is being polled has begun a download.
     is_download: Cell<bool>,
+    /// Whether the call that is being polled was told that it may wait.
+    may_wait: Cell<bool>,
     /// The default source of the calls.
     peer: Option<Peer>,
     /// Each call marks the connection as used.
@@ -106,9 +108,16 @@ impl CallExecutor {
         peer: Option<Peer>,
         connection: Connection,
     ) -> Self {
-        let (owner, waiting) = (Owner::current(), Cell::new(0));
-        let is_download = Cell::new(false);
-        Self(Rc::new(Shared { budget, owner, wait_max, waiting, is_download, peer, connection }))
+        Self(Rc::new(Shared {
+            budget,
+            owner: Owner::current(),
+            wait_max,
+            waiting: Cell::new(0),
+            is_download: Cell::new(false),
+            may_wait: Cell::new(false),
+            peer,
+            connection,
+        }))
     }
 
     /// Lets the current call run for as long as its response advances.
@@ -130,13 +139,14 @@ impl CallExecutor {
         self.0.waiting.get() > 0
     }
 
-    /// Whether one more call may wait.
+    /// Whether the current call may wait. If so, it does even if another core takes the rest of the
+    /// budget first: it could then only be reset, and Envoy would forward its request.
     pub(super) fn check_capacity(&self) -> Result<(), BudgetError> {
-        if self.0.waiting.get() < FREE_CALLS {
-            Ok(())
-        } else {
-            self.0.budget.check_capacity(CALL_BYTES)
+        if self.0.waiting.get() >= FREE_CALLS {
+            self.0.budget.check_capacity(CALL_BYTES)?;
         }
+        self.0.may_wait.set(true);
+        Ok(())
     }
 
     /// Bounds a call, for a task that polls it.
@@ -168,8 +178,12 @@ impl CallExecutor {
     fn wait(&self, bytes: usize) -> Result<WaitGuard, BudgetError> {
         let Shared { waiting, budget, .. } = &*self.0;
         let held = (waiting.get() >= FREE_CALLS).then(|| budget.acquire(bytes)).transpose()?;
-        waiting.update(|waiting| waiting + 1);
-        Ok(WaitGuard { calls: self.clone(), _held: held })
+        Ok(self.wait_with(held))
+    }
+
+    fn wait_with(&self, held: Option<BudgetPermit>) -> WaitGuard {
+        self.0.waiting.update(|waiting| waiting + 1);
+        WaitGuard { calls: self.clone(), _held: held }
     }
 }
 
@@ -227,10 +241,15 @@ impl<F: Future> Future for CallTask<F> {
         if is_done {
             return Poll::Ready(());
         }
+        let may_wait = this.calls.0.may_wait.take();
         let wait = match this.wait {
             Some(wait) => wait,
             None => {
-                let Ok(waiting) = this.calls.wait(CALL_BYTES) else { return Poll::Ready(()) };
+                let waiting = match this.calls.wait(CALL_BYTES) {
+                    Ok(waiting) => waiting,
+                    Err(_) if may_wait => this.calls.wait_with(None),
+                    Err(_) => return Poll::Ready(()),
+                };
                 let length = match this.timeout {
                     CallTimeout::Fixed => Some(this.calls.0.wait_max),
                     CallTimeout::Idle(length) => Some(*length),

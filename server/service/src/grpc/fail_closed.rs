@@ -1,8 +1,9 @@
-//! Denies ext_authz and ext_proc calls that fail before evaluation: too long, malformed, truncated or over
-//! budget.
+//! Denies Envoy's calls that fail before evaluation: too long, malformed, truncated, over budget or
+//! without an accepted token.
 //!
-//! With `failure_mode_allow`, Envoy allows a request whose check ends in an error. A client that
-//! can make its own check fail could then do anything, so such a check gets a denial.
+//! Envoy forwards a request whose call ends in an error: by default in its rate-limit filter, and
+//! with `failure_mode_allow` in the others. A client that can make its own call fail could then do
+//! anything, so such a call gets a denial.
 
 use bytes::Bytes;
 use http::{HeaderMap, Response};
@@ -11,68 +12,103 @@ use tollgate_auth::Denial;
 use tollgate_auth::reasons;
 use tollgate_proto::Encoder;
 use tollgate_proto::ext_proc::PROCESS;
-use tollgate_registry::access::AccessError;
+use tollgate_registry::access::{AccessError, AuthnError};
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::frame::{self, FrameBuffer, STATUS};
+use super::RateLimit;
+use super::frame::{self, FrameBuffer};
 use crate::authorize::envoy_denial;
 use crate::decision_api::DecisionApiError;
+
+/// The one call of Envoy's rate-limit service.
+pub(super) const SHOULD_RATE_LIMIT: &str =
+    "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 
 /// Envoy's external authorization.
 pub(super) const AUTHORIZATION: &str = "/envoy.service.auth.v3.Authorization/";
 
-/// Builds the response for a refused call.
-pub(super) type RefuseFn = fn(Status) -> Response<Body>;
+/// The protocol of a call, which determines the form of its refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protocol {
+    RateLimit,
+    ExtAuthz,
+    ExtProc,
+    /// Tollgate's own, whose callers take no error for permission.
+    Other,
+}
 
-/// How to refuse calls to a path before they reach a service.
-pub(super) fn refuser_for(path: &str) -> RefuseFn {
-    if path.starts_with(AUTHORIZATION) {
-        |status| deny_on_error(status.into_http())
-    } else if path == PROCESS {
-        |_| deny_stream(&Denial::new(reasons::NO_ROOM))
-    } else {
-        Status::into_http
+impl Protocol {
+    pub(super) fn of(path: &str) -> Self {
+        match path {
+            SHOULD_RATE_LIMIT => Self::RateLimit,
+            PROCESS => Self::ExtProc,
+            _ if path.starts_with(AUTHORIZATION) => Self::ExtAuthz,
+            _ => Self::Other,
+        }
     }
-}
 
-/// The response to a caller that a closed listener does not admit.
-pub(super) fn refuse_caller(path: &str, error: AccessError) -> Response<Body> {
-    if path.starts_with(AUTHORIZATION) {
-        deny(&Denial::new(reasons::PROXY_REFUSED))
-    } else if path == PROCESS {
-        deny_stream(&Denial::new(reasons::PROXY_REFUSED))
-    } else {
-        Status::from(DecisionApiError::from(error)).into_http()
+    /// The response to a call that fails before it reaches a service.
+    #[cold]
+    pub(super) fn refuse(self, service: &RateLimit, status: Status) -> Response<Body> {
+        let reason = match status.code() {
+            Code::Unauthenticated | Code::PermissionDenied => reasons::PROXY_REFUSED,
+            // The node is at fault: the same request may succeed later.
+            Code::ResourceExhausted | Code::Unavailable => reasons::NO_ROOM,
+            Code::OutOfRange => reasons::BODY_TOO_LARGE,
+            _ => reasons::UNREADABLE_REQUEST,
+        };
+        let mut denial = Denial::new(reason);
+        let mut error = status.message();
+        if reason == reasons::BODY_TOO_LARGE {
+            error = "the request is too large to check; the bound is `bounds.max_message_size`";
+            denial = Denial::with_message(reason, error);
+        }
+        let record = |api: Api| {
+            metrics::count_unevaluated(api.name(), denial.kind);
+            service.decider.log_refusal(api, reason, &error);
+        };
+        match self {
+            Self::RateLimit => {
+                service.count_failure(reason);
+                respond(frame::encode(&service.deny(reason, &error)))
+            }
+            Self::ExtAuthz => {
+                record(Api::ExtAuthz);
+                respond(denial_frame(&denial))
+            }
+            Self::ExtProc => {
+                record(Api::ExtProc);
+                respond(super::ext_proc::denial_frame(&denial))
+            }
+            Self::Other => status.into_http(),
+        }
     }
-}
 
-/// Passes an ext_authz response through, replacing an error with a denial.
-pub(super) fn deny_on_error(response: Response<Body>) -> Response<Body> {
-    let status = response.headers().get(STATUS).map(|status| Code::from_bytes(status.as_bytes()));
-    let denied = match status {
-        None | Some(Code::Ok) => return response,
-        // The node is at fault: the same request may succeed later.
-        Some(Code::ResourceExhausted | Code::Unavailable) => Denial::new(reasons::NO_ROOM),
-        Some(Code::OutOfRange) => Denial::with_message(
-            reasons::BODY_TOO_LARGE,
-            "the request is too large to check; the bound is `bounds.max_message_size`",
-        ),
-        Some(_) => Denial::new(reasons::UNREADABLE_REQUEST),
-    };
-    deny(&denied)
-}
+    /// The response to a caller that a closed listener does not admit.
+    pub(super) fn refuse_caller(self, service: &RateLimit, error: AccessError) -> Response<Body> {
+        let status = Status::from(DecisionApiError::from(error));
+        // A node that cannot check tokens has an outage, for which the filter has a failure mode.
+        let is_stale = error == AccessError::Unauthenticated(AuthnError::Stale);
+        if self == Self::Other || self == Self::RateLimit && is_stale {
+            return status.into_http();
+        }
+        self.refuse(service, Status::unauthenticated(status.message()))
+    }
 
-fn deny(denied: &Denial) -> Response<Body> {
-    metrics::count_unevaluated(Api::ExtAuthz.name(), denied.kind);
-    respond(denial_frame(denied))
-}
-
-fn deny_stream(denied: &Denial) -> Response<Body> {
-    metrics::count_unevaluated(Api::ExtProc.name(), denied.kind);
-    respond(super::ext_proc::denial_frame(denied))
+    /// Passes a response of `tonic` through, replacing an error with a denial.
+    pub(super) fn deny_on_error(
+        self,
+        service: &RateLimit,
+        response: Response<Body>,
+    ) -> Response<Body> {
+        match Status::from_header_map(response.headers()) {
+            Some(status) if status.code() != Code::Ok => self.refuse(service, status),
+            _ => response,
+        }
+    }
 }
 
 fn respond(frame: Bytes) -> Response<Body> {

@@ -15,7 +15,8 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::time::Clock;
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::TlsAcceptor;
-use tollgate_proto::RequestBounds;
+use tollgate_proto::rls::{RateLimitResponse, rate_limit_response};
+use tollgate_proto::{RequestBounds, message};
 use tollgate_registry::Registry;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::connections::Connection;
@@ -133,6 +134,12 @@ impl Reply {
         }
         reply.metadata.extend(stream.trailers().await?.unwrap_or_default());
         Ok(reply)
+    }
+
+    /// Whether this is the denial of a rate-limit call that was not decided.
+    pub(super) fn is_undecided_denial(&self) -> bool {
+        let overall_code = rate_limit_response::Code::OverLimit.into();
+        self.body == frame::encode(&message!(RateLimitResponse { overall_code }))
     }
 
     pub(super) fn code(&self) -> tonic::Code {

@@ -49,6 +49,13 @@ impl FrameBuffer {
     }
 }
 
+/// The frame of an owned message.
+pub(super) fn encode(message: &impl prost::Message) -> Bytes {
+    let mut frame = FrameBuffer::with_capacity(PREFIX_BYTES + message.encoded_len());
+    message.encode_raw(frame.buffer());
+    frame.finish()
+}
+
 /// The head of a response with a message. It reuses the memory of `headers`.
 pub(super) fn response_head(mut headers: HeaderMap) -> Response<()> {
     headers.clear();

@@ -21,6 +21,7 @@ mod oracle_messages;
 #[cfg(test)]
 mod oracle_tests;
 mod ratelimit;
+mod ratelimit_server;
 mod recv_body;
 mod responder;
 mod router;

@@ -28,10 +28,11 @@ use tollgate_registry::Registry;
 
 use super::fixture::{self, BOUNDS, Client, Reply, head, run};
 use super::oracle_messages::{self as messages, CONFIG, damaged};
-use super::unary::{CHECK, SHOULD_RATE_LIMIT};
+use super::unary::CHECK;
 use super::{Http2Bounds, Router};
 use crate::authorize::{SharedAuthState, authorization};
 use crate::decide::testing::LedgerKind;
+use crate::grpc::fail_closed::SHOULD_RATE_LIMIT;
 use crate::snapshot::ActiveConfig;
 
 const CHECK_STREAM: &str = "/tollgate.v1.Decisions/CheckStream";

@@ -1,20 +1,22 @@
 //! `envoy.service.ratelimit.v3.RateLimitService`: a thin adapter around the decider.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, USER_AGENT};
+use tollgate_auth::reasons;
 use tollgate_config::UnitMultiplier;
 use tollgate_core::decision::{Code, Decision, Modes};
 use tollgate_core::descriptor::{Descriptor, Override, Request};
+use tollgate_core::error_code::ErrorCode;
 use tollgate_core::plan::Plan;
-use tollgate_proto::Encoder;
 use tollgate_proto::ratelimit::{self, RequestBounds, RequestView};
-use tollgate_proto::rls::rate_limit_service_server::RateLimitService;
+use tollgate_proto::rls::rate_limit_response::Code as WireCode;
 use tollgate_proto::rls::{RateLimitRequest, RateLimitResponse};
+use tollgate_proto::{Encoder, message};
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::activity::Api;
-use tollgate_telemetry::catch_panic::catch_panic_async;
 use tollgate_telemetry::metrics::DecisionMetrics;
 use tollgate_telemetry::trace::Tracer;
 use tonic::Status;
@@ -24,11 +26,12 @@ use crate::decide::{CallOptions, CallSource, Credential, Decider, needs_permissi
 use crate::decision_api::{DecisionApi, Shared};
 use crate::error::CallError;
 use crate::holds::{RemoteHolds, envoy};
+use crate::long_values::shorten_values;
 
 /// Answers rate-limit requests.
 #[derive(Clone)]
 pub struct RateLimit {
-    decider: Arc<Decider>,
+    pub(super) decider: Arc<Decider>,
     bounds: RequestBounds,
     api: Api,
     decisions: DecisionMetrics,
@@ -153,12 +156,46 @@ impl RateLimit {
         error.count_by_origin(self.decider.statistics());
     }
 
+    /// Counts a call that has failed before its message was read.
+    pub(super) fn count_failure(&self, reason: ErrorCode) {
+        // The budget counts its own refusals.
+        if reason != reasons::NO_ROOM {
+            self.decisions.count_failure(reason.name());
+        }
+    }
+
+    /// The response to a call that cannot be decided. It has no statuses, since nothing was counted.
+    #[cold]
+    pub(crate) fn deny(&self, reason: ErrorCode, error: &dyn Display) -> RateLimitResponse {
+        self.decider.log_refusal(self.api, reason, error);
+        let is_shadow = self.decider.active().responses.modes.shadow;
+        let code = if is_shadow { WireCode::Ok } else { WireCode::OverLimit };
+        message!(RateLimitResponse { overall_code: code.into() })
+    }
+
+    /// Turns an error into a denial, unless it is Envoy's failure mode that should decide.
+    #[cold]
+    pub(super) fn deny_unless_outage(&self, error: CallError) -> Result<RateLimitResponse, Status> {
+        if error.is_denial() {
+            return Ok(self.deny(error.error_code(), &error));
+        }
+        let is_refused = self.decider.nodes().is_some_and(|nodes| nodes.is_refused());
+        if is_refused && matches!(error, CallError::Unavailable(_)) {
+            let error = "the nodes refuse the agent's token; set `agent.token` to a token with the \
+                         permission `agent`";
+            return Ok(self.deny(reasons::PROXY_REFUSED, &error));
+        }
+        Err(error.into())
+    }
+
     async fn decide(
         &self,
         message: &RateLimitRequest,
         call: CallInfo,
         headers: &HeaderMap,
     ) -> Result<RateLimitResponse, CallError> {
+        let active = self.decider.active();
+        let message = &*shorten_values(message, &self.bounds, &active.limits);
         let entries = ratelimit::entries(message, &self.bounds)?;
         let descriptors = ratelimit::descriptors(message, &entries)?;
         let request = Request {
@@ -166,7 +203,6 @@ impl RateLimit {
             descriptors: &descriptors,
             hits_addend: message.hits_addend.into(),
         };
-        let active = self.decider.active();
         if request.domain == envoy::DOMAIN && active.limits.domain(envoy::DOMAIN).is_none() {
             Box::pin(self.holds.apply(&request)).await?;
             let allowed =
@@ -191,20 +227,6 @@ impl RateLimit {
             response.dynamic_metadata = Some(metadata);
         }
         Ok(response)
-    }
-}
-
-#[tonic::async_trait]
-impl RateLimitService for RateLimit {
-    async fn should_rate_limit(
-        &self,
-        request: tonic::Request<RateLimitRequest>,
-    ) -> Result<tonic::Response<RateLimitResponse>, Status> {
-        time_slice::wait_if_large(request.get_ref().descriptors.len()).await;
-        let call = CallInfo::from_grpc(&request, self.tracer());
-        let answer = self.answer_caller(request.get_ref(), call, request.metadata().as_ref());
-        let answer = async { Ok(tonic::Response::new(answer.await?)) };
-        catch_panic_async(answer, || Err(Status::internal("internal error"))).await
     }
 }
 

@@ -19,7 +19,6 @@ use tollgate_proto::agent::agents_server::AgentsServer;
 use tollgate_proto::authorization::authorization_server::AuthorizationServer;
 use tollgate_proto::edge::edges_server::EdgesServer;
 use tollgate_proto::edge::holds_server::HoldsServer;
-use tollgate_proto::rls::rate_limit_service_server::RateLimitServiceServer;
 use tollgate_proto::v1::authorization_server::AuthorizationServer as AuthorizeServer;
 use tollgate_proto::v1::decisions_server::DecisionsServer;
 use tollgate_proto::v1::leases_server::LeasesServer;
@@ -37,10 +36,10 @@ use super::check_exchange::CheckExchange;
 use super::drain_body::DrainBody;
 use super::executor::{CHECK_STREAM, DECIDE_STREAM, EXCHANGE};
 use super::ext_proc::{ExtProc, Processor};
-use super::fail_closed::{AUTHORIZATION, deny_on_error};
+use super::fail_closed::{AUTHORIZATION, Protocol, SHOULD_RATE_LIMIT};
 use super::timeout_body::TimeoutBody;
-use super::unary::{SHOULD_RATE_LIMIT, UnaryServices};
-use super::{ExtAuthz, RateLimit, deadline};
+use super::unary::UnaryServices;
+use super::{ExtAuthz, RateLimit, deadline, ratelimit_server};
 use crate::agent::AgentService;
 use crate::authorize_api::AuthorizeApi;
 use crate::call_info::Deadline;
@@ -158,8 +157,9 @@ impl Router {
             generated(EXCHANGE, checks).streaming(),
             generated("/tollgate.edge.v1.Checks/", unary_checks),
             generated("/tollgate.edge.v1.Holds/", holds),
-            rate_limit_route(services.rate_limit, bytes_max).timed(stopwatches.rls),
-            authorization_route(services.authorization, bytes_max).timed(stopwatches.authorization),
+            rate_limit_route(services.rate_limit.clone(), bytes_max).timed(stopwatches.rls),
+            authorization_route(services.authorization, services.rate_limit, bytes_max)
+                .timed(stopwatches.authorization),
             health_route(health, decider, registry, draining),
         ];
         Self { routes: encoded.into_iter().chain(routes).collect(), unary, processor }
@@ -242,13 +242,20 @@ where
 }
 
 fn rate_limit_route(service: RateLimit, bytes_max: usize) -> Route {
-    let server = RateLimitServiceServer::new(service).max_decoding_message_size(bytes_max);
-    generated(SHOULD_RATE_LIMIT, server)
+    let service = Arc::new(service);
+    Route::new(SHOULD_RATE_LIMIT, move |call| {
+        Box::pin(ratelimit_server::serve(Arc::clone(&service), bytes_max, call).map(Ok))
+    })
 }
 
-fn authorization_route(service: ExtAuthz, bytes_max: usize) -> Route {
+fn authorization_route(service: ExtAuthz, rate_limit: RateLimit, bytes_max: usize) -> Route {
     let server = AuthorizationServer::new(service).max_decoding_message_size(bytes_max);
-    Route::new(AUTHORIZATION, move |call| Box::pin(server.clone().call(call).map_ok(deny_on_error)))
+    let rate_limit = Arc::new(rate_limit);
+    Route::new(AUTHORIZATION, move |call| {
+        let rate_limit = Arc::clone(&rate_limit);
+        let deny = move |response| Protocol::ExtAuthz.deny_on_error(&rate_limit, response);
+        Box::pin(server.clone().call(call).map_ok(deny))
+    })
 }
 
 /// A watch of health lives as long as its connection, at most until the drain.

@@ -64,10 +64,11 @@ fn message(message: &impl Message) -> Full<Bytes> {
 #[tokio::test(start_paused = true)]
 async fn unfinished_message_times_out() {
     let (_, router) = node().await;
-    for path in [SHOULD_RATE_LIMIT, CHECK] {
-        let never = stream::pending::<Result<Frame<Bytes>, Infallible>>();
-        assert_eq!(error_code(&router, path, StreamBody::new(never)).await, Code::DeadlineExceeded);
-    }
+    let never = || StreamBody::new(stream::pending::<Result<Frame<Bytes>, Infallible>>());
+    assert_eq!(error_code(&router, CHECK, never()).await, Code::DeadlineExceeded);
+    let response = router.call(fixture::head(SHOULD_RATE_LIMIT).map(|()| never())).await.unwrap();
+    let body = http_body_util::BodyExt::collect(response.into_body()).await.unwrap().to_bytes();
+    assert!(fixture::Reply { body: body.into(), ..Default::default() }.is_undecided_denial());
 }
 
 #[tokio::test(start_paused = true)]

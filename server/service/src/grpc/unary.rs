@@ -17,18 +17,16 @@ use tollgate_telemetry::trace::{ContextSource, Tracer};
 use tonic::Status;
 
 use super::authorization::PANIC_DENIAL;
-use super::fail_closed::denial_frame;
+use super::fail_closed::{SHOULD_RATE_LIMIT, denial_frame};
 use super::frame::{self, FrameBuffer};
 use super::{ExtAuthz, RateLimit, deadline};
 use crate::authorize_api::{AuthorizeApi, Caller};
 use crate::call_info::CallInfo;
+use crate::decide::DecideError;
 use crate::decision_api::DecisionApiError;
+use crate::error::CallError;
 
-/// The one call of Envoy's rate-limit service.
-pub(super) const SHOULD_RATE_LIMIT: &str =
-    "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
-
-/// The one call of its authorization service.
+/// The one call of Envoy's authorization service.
 pub(super) const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 /// The call that a protected service makes for each request.
@@ -38,6 +36,10 @@ const AUTHORIZE: &str = "/tollgate.v1.Authorization/Authorize";
 const RATE_LIMIT_BYTES: usize = 128;
 const AUTHORIZE_BYTES: usize = 1_000;
 const AUTHORIZATION_BYTES: usize = 2_048;
+
+/// Bytes of the names and values of a call's headers. A waiting call's share of the memory budget
+/// covers that many.
+pub(super) const HEAD_BYTES_MAX: usize = 16 * 1_024;
 
 /// A call that can be answered here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,15 +59,21 @@ impl UnaryMethod {
             _ => return None,
         };
         let mut is_grpc = false;
+        let mut bytes = 0;
         // A call has few headers, so one scan costs less than hashing two names.
         for (name, value) in &head.headers {
             if name == CONTENT_TYPE {
                 is_grpc = grpc::is_content_type(value);
-            } else if name.as_str() == "grpc-encoding" && value != "identity" {
+                bytes += value.len();
+                continue;
+            }
+            let name = name.as_str();
+            if name == "grpc-encoding" && value != "identity" {
                 return None;
             }
+            bytes += name.len() + value.len();
         }
-        (is_grpc && head.method == Method::POST).then_some(method)
+        (is_grpc && head.method == Method::POST && bytes <= HEAD_BYTES_MAX).then_some(method)
     }
 }
 
@@ -94,10 +102,18 @@ impl UnaryServices {
             let mut frame = FrameBuffer::with_capacity(RATE_LIMIT_BYTES);
             let result =
                 self.rate_limit.answer_encoded(message, call, headers, frame.buffer()).await?;
-            Some(result.map(|()| frame.finish()).map_err(Status::from))
+            Some(match result {
+                Ok(()) => Ok(frame.finish()),
+                Err(error) => self.deny_unless_outage(error),
+            })
         };
-        let panicked = || Some(Err(Status::internal("internal error")));
+        let panicked = || Some(self.deny_unless_outage(DecideError::Internal.into()));
         finish(timer, catch_panic_async(answer, panicked).await)
+    }
+
+    #[cold]
+    fn deny_unless_outage(&self, error: CallError) -> Result<Bytes, Status> {
+        Ok(frame::encode(&self.rate_limit.deny_unless_outage(error)?))
     }
 
     /// The same for `Check`, which never fails with a status.

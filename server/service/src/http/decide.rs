@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
-use http::header::{CONNECTION, WWW_AUTHENTICATE};
+use http::header::{CACHE_CONTROL, CONNECTION, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 use ipnet::IpNet;
@@ -14,6 +13,8 @@ use tollgate_listen::call_peer;
 use tollgate_listen::state::HealthState;
 use tollgate_listen::tls::{MaybeTlsStream, TlsAcceptor};
 use tollgate_proto::json;
+use tollgate_proto::ratelimit::escape_invalid;
+use tollgate_proto::rls::RateLimitResponse;
 use tollgate_proto::rls::rate_limit_response::Code;
 use tollgate_registry::access::{Gate, TOKEN_HEADER};
 use tollgate_runtime::cores::BoxServe;
@@ -57,12 +58,14 @@ impl Handler for DecideHttp {
     }
 
     async fn handle(&self, mut head: Parts, body: Body) -> FullResponse {
-        if let Some(response) = self.refuse_web_page(&head) {
+        if let Some(mut response) = self.refuse_web_page(&head) {
+            forbid_storing(&mut response);
             return response;
         }
         if self.gate.is_closed()
-            && let Some(response) = refusal(&self.gate, &mut head)
+            && let Some(mut response) = refusal(&self.gate, &mut head)
         {
+            forbid_storing(&mut response);
             return response;
         }
         let mut response = match (head.uri.path(), &head.method) {
@@ -83,6 +86,7 @@ impl Handler for DecideHttp {
             }
             _ => respond::not_found("/json, /healthcheck, /openapi.yaml, /v1/* and /auth/*"),
         };
+        forbid_storing(&mut response);
         // Callers move to another node now. Closing an idle connection later races with its next
         // request, which a caller cannot safely repeat.
         if self.state.is_draining() {
@@ -111,26 +115,30 @@ impl DecideHttp {
         let body = match body.read().await {
             Ok(body) => body,
             Err(BodyError::OverBudget(error)) => return refuse(&self.count_error(error.into())),
+            Err(error @ BodyError::Unreadable(_)) => {
+                return self.deny(&self.count_error(CallError::Malformed(error.to_string())));
+            }
             Err(error) => {
                 return refuse(&self.count_error(CallError::Malformed(error.to_string())));
             }
         };
-        let result = async {
-            let unreadable = |what| self.count_error(CallError::Malformed(what));
-            let message = json::parse_request(&body).map_err(unreadable)?;
-            let response = self.rate_limit.answer_caller(&message, call, &head.headers).await?;
-            let status = match response.overall_code() {
-                Code::Ok => StatusCode::OK,
-                Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
-                _ => StatusCode::INTERNAL_SERVER_ERROR,
+        let response = async {
+            let message = match json::parse_request(escape_invalid(&body).as_bytes()) {
+                Ok(message) => message,
+                Err(error) => return refuse(&self.count_error(CallError::Malformed(error))),
             };
-            let body = json::write_response(&response)
-                .map_err(|error| CallError::Malformed(error.to_string()))?;
-            Ok(respond::json(status, body))
+            match self.rate_limit.answer_caller(&message, call, &head.headers).await {
+                Ok(response) => respond_json(&response),
+                Err(error @ CallError::Refused(_)) if error.is_denial() => self.deny(&error),
+                Err(error) => refuse(&error),
+            }
         };
-        let response = result
-            .map(|result: Result<_, CallError>| result.unwrap_or_else(|error| refuse(&error)));
         catch_panic_async(response, respond::internal).await
+    }
+
+    /// Denies a call that a client's values can have spoiled. Many callers look only for 429.
+    fn deny(&self, error: &CallError) -> FullResponse {
+        respond_json(&self.rate_limit.deny(error.error_code(), error))
     }
 
     /// Counts an error for a message that never reached the adapter.
@@ -229,6 +237,24 @@ fn refusal(gate: &Gate, head: &mut Parts) -> Option<FullResponse> {
     gate.admit(head.headers.remove(TOKEN_HEADER).as_ref()).err()?;
     // The client gets this response, and a 401 would blame its credential.
     Some(form.refuse(&Denial::new(reasons::PROXY_REFUSED)))
+}
+
+/// Keeps a decision out of caches. nginx stores the response to its subrequest under the client's
+/// URL, and would let every later caller pass with the first one's identity.
+fn forbid_storing(response: &mut FullResponse) {
+    response.headers_mut().insert(CACHE_CONTROL, const { HeaderValue::from_static("no-store") });
+}
+
+fn respond_json(response: &RateLimitResponse) -> FullResponse {
+    let status = match response.overall_code() {
+        Code::Ok => StatusCode::OK,
+        Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    match json::write_response(response) {
+        Ok(body) => respond::json(status, body),
+        Err(error) => refuse(&CallError::Malformed(error.to_string())),
+    }
 }
 
 /// Lets the logs of a call name its peer.

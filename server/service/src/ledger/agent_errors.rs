@@ -23,6 +23,11 @@ pub(crate) fn transport_error(error: &NodeError) -> DecideError {
     }
 }
 
+/// Whether a node does not accept the agent's token.
+pub(super) fn is_token_refused(error: &NodeError) -> bool {
+    matches!(error.status().code(), Code::Unauthenticated | Code::PermissionDenied)
+}
+
 /// The error in a node's response.
 pub(super) fn node_error(
     DecideResponse { error: reason, permission, .. }: &DecideResponse,

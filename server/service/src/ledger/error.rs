@@ -113,6 +113,18 @@ impl DecideError {
         )
     }
 
+    /// Whether the error comes from an outage of this node or its cluster, which no request causes.
+    pub(crate) fn is_outage(self) -> bool {
+        self.is_unavailable()
+            || matches!(
+                self,
+                Self::NotLoaded
+                    | Self::Removed
+                    | Self::DiskFault
+                    | Self::Access(AccessError::Unauthenticated(AuthnError::Stale))
+            )
+    }
+
     /// Whether something may have been executed, as far as the error alone can tell.
     pub fn may_be_executed(self) -> bool {
         codes::may_be_executed(self.error_code())

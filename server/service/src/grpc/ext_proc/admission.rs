@@ -13,7 +13,7 @@ use tollgate_proto::authorization::{CheckResponseView, HttpResponseView};
 use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed, Streamed};
 use tollgate_proto::ext_proc::{Direction, Head, HeaderEdits, Message};
 
-use super::channel::{Channel, unreadable};
+use super::channel::Channel;
 use super::charges::{Charges, Owed};
 use super::head::{self, CallMetadata};
 use super::relay::Relay;
@@ -82,7 +82,7 @@ impl Admission<'_> {
         };
         let modes = head.modes.ok_or_else(|| processor.misconfigured(NO_MODES))?;
         if [modes.request, modes.response].contains(&BodySendMode::Grpc) {
-            return Err(unreadable());
+            return Err(Stop::Unreadable);
         }
         if head::has_ext_authz_decision(&head) {
             return Err(processor.misconfigured(DECIDED_TWICE));

@@ -21,7 +21,8 @@ use super::super::recv_body::StreamedBody;
 use super::super::responder::send_data;
 use super::Processor;
 use super::charges::Charges;
-use super::stop::{Stop, error_reply, frame};
+use super::stop::{Stop, denial_reply, error_reply, frame};
+use crate::authorize::envoy_denial;
 
 /// The longest wait for a stream's first message, or for more of a message that has begun.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -90,7 +91,7 @@ impl Channel {
                     return Err(Stop::Drained);
                 }
                 frame = poll_fn(|cx| std::pin::Pin::new(&mut self.body).poll_frame(cx)) => frame,
-                () = late => return Err(unreadable()),
+                () = late => return Err(Stop::Unreadable),
             };
             self.is_half_closed = frame.is_none();
             let frame = frame.and_then(Result::ok).ok_or(Stop::Closed)?;
@@ -154,6 +155,9 @@ impl Channel {
                 }
                 error_reply(&EdgeError::shutting_down())
             }
+            Stop::Unreadable => {
+                denial_reply(envoy_denial(&Denial::new(reasons::UNREADABLE_REQUEST)))
+            }
             Stop::Respond(response) => *response,
         };
         if !self.is_forwarded {
@@ -186,10 +190,5 @@ fn frame_bytes(start: &[u8]) -> usize {
 }
 
 fn decode(frame: &[u8]) -> Result<Message, Stop> {
-    super::super::frame::single_message(frame).and_then(Message::decode).ok_or_else(unreadable)
-}
-
-/// The denial of a message that is malformed, late or out of order.
-pub(super) fn unreadable() -> Stop {
-    Stop::deny(&Denial::new(reasons::UNREADABLE_REQUEST))
+    super::super::frame::single_message(frame).and_then(Message::decode).ok_or(Stop::Unreadable)
 }

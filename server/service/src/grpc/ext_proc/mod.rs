@@ -121,6 +121,10 @@ impl Processor {
             let panicked = || Stop::deny(&Denial::new(reasons::PANIC));
             let stop =
                 catch_panic_async(self.run(call, &mut channel, &mut charges), panicked).await;
+            if matches!(stop, Stop::Unreadable) {
+                let error = "a message of the stream is malformed, oversized, late or out of order";
+                self.service.decider.log_refusal(Api::ExtProc, reasons::UNREADABLE_REQUEST, &error);
+            }
             out_of_line(|| channel.finish(stop, charges)).await;
         }
     }

@@ -14,7 +14,7 @@ use tollgate_proto::ext_proc::Direction::{Request, Response};
 use tollgate_proto::ext_proc::{BodyEdit, Chunk, Head, HeaderEdits, Message, Modes, Reply};
 use tollgate_runtime::boxed::out_of_line;
 
-use super::channel::{Channel, unreadable};
+use super::channel::Channel;
 use super::charges::Charges;
 use super::head::{add_difference, has_ext_authz_decision, to_header_map};
 use super::stop::Stop;
@@ -142,7 +142,7 @@ impl Exchange<'_> {
     async fn answer(mut self, message: Message) -> Result<(), Stop> {
         let is_head = matches!(message, Message::Headers(..));
         let (reply, is_last) = match message {
-            Message::Headers(Request, _) => return Err(unreadable()),
+            Message::Headers(Request, _) => return Err(Stop::Unreadable),
             Message::Body(Request, Chunk { data, is_end }) => {
                 self.relay.is_uploading = !is_end;
                 let body = match self.relay.modes.request {

@@ -23,6 +23,8 @@ pub(super) enum Stop {
     Done,
     /// The node's drain time is over.
     Drained,
+    /// A message is malformed, oversized, late or out of order.
+    Unreadable,
     /// The client gets this response, or loses the one that has begun.
     Respond(Box<Reply>),
 }
@@ -82,7 +84,7 @@ pub(super) fn error_reply(error: &EdgeError) -> Reply {
     Reply::immediate(status, grpc_code, headers, response.body()).with_metadata(metadata)
 }
 
-fn denial_reply(view: CheckResponseView<'_>) -> Reply {
+pub(super) fn denial_reply(view: CheckResponseView<'_>) -> Reply {
     let mut edits = HeaderEdits::default();
     let reply = match view.http {
         HttpResponseView::Denied { code, status, headers, body, .. } => {

@@ -14,7 +14,7 @@ use tollgate_proto::ext_proc::BodySendMode::{
 use tollgate_proto::ext_proc::Direction::{Request, Response};
 use tollgate_proto::ext_proc::{BodyEdit, Chunk, Head, HeaderEdits, Message, Modes, Reply};
 
-use super::channel::{Channel, unreadable};
+use super::channel::Channel;
 use super::stop::Stop;
 
 /// The size that Envoy recommends for a piece in full duplex.
@@ -155,10 +155,10 @@ impl Upload {
                 return Err(match head.text(":status") {
                     Some("408" | "504") => EdgeError::request_timeout().into(),
                     Some("413") => BufferError::TooLong.into(),
-                    _ => unreadable(),
+                    _ => Stop::Unreadable,
                 });
             }
-            _ => return Err(unreadable()),
+            _ => return Err(Stop::Unreadable),
         }
         Ok(())
     }
