@@ -7,8 +7,8 @@ declare_errors! {
     pub list ALL {
         /// A value that a rule reads is repeated, or spelled so that upstreams read it differently.
         AMBIGUOUS_VALUE = 400 "ambiguous_value",
-        /// Rules read a body that exceeds the route's `max_body_size` or Envoy's
-        /// `max_request_bytes`, or a check request exceeds `bounds.max_message_size`.
+        /// The body exceeds the route's `max_body_size`, rules read a body that exceeds Envoy's
+        /// `max_request_bytes`, or a proxy's call exceeds `bounds.max_message_size`.
         BODY_TOO_LARGE = 413 "body_too_large",
         /// Rules read a body that is compressed, or has another media type or charset.
         UNSUPPORTED_BODY = 415 "unsupported_body",
@@ -144,8 +144,11 @@ declare_errors! {
         POLICY = 403 "policy",
         /// The API key is revoked. Issue another with `tollgate keys create`.
         REVOKED_KEY = 403 "revoked_key",
-        /// `Authorize` was asked about a route that the edge answers itself, as with `redirect` or
-        /// `direct_response`.
+        /// The route has a protective edit that this proxy or `Authorize` cannot make. The message
+        /// names it. See `docs/concepts/routes.md#behind-another-proxy`.
+        EDGE_EDIT = 403 "edge_edit",
+        /// Another proxy or `Authorize` asked about a route that answers instead of forwarding. A
+        /// proxy's client gets the route's redirect or error response, if it has one.
         EDGE_ROUTE = 403 "edge_route",
         /// The route has `auth: deny`.
         ROUTE = 403 "route",

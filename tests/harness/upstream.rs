@@ -50,6 +50,23 @@ struct Behaviour {
     failing: (u64, StatusCode),
 }
 
+/// The sections without `direct_response`, for a process that only other proxies ask. It would deny
+/// the requests of a route that forwards none.
+#[must_use]
+pub fn without_responses(sections: &str) -> String {
+    replace_responses(sections, "")
+}
+
+fn replace_responses(sections: &str, replacement: &str) -> String {
+    let mut parts = sections.split(", direct_response: {");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        text.push_str(replacement);
+        text.push_str(part.split_once('}').map_or(part, |(_, rest)| rest));
+    }
+    text
+}
+
 impl Upstream {
     /// Starts it in a task of the current runtime.
     ///
@@ -72,6 +89,19 @@ impl Upstream {
         };
         accepting.spawn(accept(listener, recorder, updates));
         Ok(Self { address, received, last_request, in_flight, behaviour, _accepting: accepting })
+    }
+
+    /// The sections with this upstream in place of each `direct_response`, for a node whose routes
+    /// must let requests pass both at its edge and through another proxy.
+    #[must_use]
+    pub fn serving(&self, sections: &str) -> String {
+        let sections = replace_responses(sections, ", upstream: origin");
+        let origin = format!("upstreams:\n  origin: {{endpoints: ['{}']}}\n", self.address);
+        if sections.contains("upstreams:\n") {
+            sections.replace("upstreams:\n", &origin)
+        } else {
+            format!("{sections}\n{origin}")
+        }
     }
 
     /// The upstream's address.

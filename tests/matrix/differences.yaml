@@ -148,7 +148,7 @@ features:
     title: "[`show_quotas`](../guides/sell-plans.md#let-customers-see-their-usage)"
     except:
       envoy: {text: as `quotas` in the filter's metadata}
-      agent: *skipped
+      agent: {text: "403"}
       api: {text: with `Peek`}
   - id: dot_segments
     title: "[resolving](../concepts/routes.md#path-normalization) `..` and `//` in paths"
@@ -165,8 +165,38 @@ features:
       agent: *not_found
       authorize: *not_found
       api: *skipped
+  - id: own_answers
+    title: "`redirect`, and `direct_response` with an error status"
+    except:
+      authorize: &denied {text: "403", expect: {status: 403}}
+      api: *skipped
+  - id: edge_only
+    title: other answers, and [protective edits](../concepts/routes.md#behind-another-proxy) of queries, bodies and responses
+    except:
+      envoy: *denied
+      ext_proc: *denied
+      agent: *denied
+      authorize: *denied
+      api: *skipped
+  - id: header_edits
+    title: "`remove` and `set` in `request_headers`"
+    except:
+      agent: &unedited {text: 403 if an edit is needed, expect: {status: 403}}
+      authorize: *unedited
+      api: *skipped
+  - id: response_edits
+    title: "`set` in `response_headers`"
+    except:
+      agent: *skipped
+      authorize: *skipped
+      api: *skipped
+  - id: body_size
+    title: a `max_body_size` below the default; other proxies need `Content-Length`
+    except:
+      agent: {text: 403 for methods with a body, expect: {status: 403}}
+      api: *skipped
   - id: edge_replies
-    title: CORS, `max_body_size` and [composed routes](../guides/compose.md)
+    title: CORS, rewrites, and the edge's other edits and checks
     except:
       envoy: *skipped
       ext_proc: *skipped

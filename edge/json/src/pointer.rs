@@ -93,6 +93,11 @@ impl Pointer {
         self.0.len() <= path.len() && self.0.iter().zip(path).all(selects)
     }
 
+    /// Whether its first step is the member of this name.
+    pub fn starts_with(&self, name: &str) -> bool {
+        matches!(self.0.first(), Some(Token::Name(own) | Token::AnyCase(own)) if **own == *name)
+    }
+
     /// Makes its names match in any letter case.
     pub(super) fn ignore_case(&mut self) {
         for token in &mut self.0 {

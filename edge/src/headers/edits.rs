@@ -101,7 +101,7 @@ impl HeaderEdits {
 }
 
 /// Whether two lower-case names differ, but only in their punctuation.
-fn is_other_spelling(sent: &str, name: &str) -> bool {
+pub(crate) fn is_other_spelling(sent: &str, name: &str) -> bool {
     let fold = |byte: u8| if byte.is_ascii_alphanumeric() { byte } else { b'-' };
     sent.len() == name.len() && sent != name && sent.bytes().map(fold).eq(name.bytes().map(fold))
 }

@@ -76,6 +76,15 @@ impl HeaderTemplate {
         if let Form::Fixed(value) = &self.0 { Some(value) } else { None }
     }
 
+    /// Whether the value holds a secret.
+    pub(crate) fn is_sensitive(&self) -> bool {
+        match &self.0 {
+            Form::Fixed(value) => value.is_sensitive(),
+            Form::Dynamic(_) => false,
+            Form::Sensitive(_) => true,
+        }
+    }
+
     /// Whether the template inserts a value that identifies the caller.
     pub(crate) fn is_personal(&self) -> bool {
         match &self.0 {

@@ -58,6 +58,14 @@ impl QueryEdits {
         if all.is_empty() { path.to_owned() } else { format!("{path}?{}", all.join("&")) }
     }
 
+    /// The first name in `remove` that some server finds in a query.
+    pub(crate) fn first_removed(&self, query: &str) -> Option<&str> {
+        let syntax = if self.exact_names { Syntax::Strict } else { Syntax::Lenient };
+        let is_sent =
+            |name: &&str| parameters(query, syntax).any(|it| self.matches(&decode(it.name), name));
+        self.remove.iter().map(|name| &**name).find(is_sent)
+    }
+
     /// The raw parameters that remain of a query, under their new names.
     fn edit_existing<'a>(&'a self, query: &'a str) -> Vec<Cow<'a, str>> {
         let mut all: Vec<(Cow<'_, str>, Cow<'_, str>)> = Vec::new();

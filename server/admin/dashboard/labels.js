@@ -62,6 +62,7 @@ export const REASONS = {
   encoded_twice: "double-encoded path",
   encoding: "invalid encoding in the path or JWT",
   encrypted: "encrypted JWTs are not supported",
+  edge_edit: "route has an edit that only the edge can make",
   edge_route: "route is only for the edge",
   end_not_reported: "proxy does not report the end of requests",
   expired: "token expired",

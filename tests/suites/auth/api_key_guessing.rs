@@ -10,6 +10,7 @@ use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::raw_grpc::RawGrpc;
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 
 use crate::auth::attacks::{CHECK, check_request, denied_status};
@@ -29,18 +30,19 @@ const SHARED: &str = "not all addresses share a place";
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A node and a valid key.
-async fn start(more: &str) -> anyhow::Result<(Tollgate, String)> {
+/// A node, a valid key, and the node's upstream.
+async fn start(more: &str) -> anyhow::Result<(Tollgate, String, Upstream)> {
+    let upstream = Upstream::start().await?;
     let node = Tollgate::builder()
         .http("forward_auth: {proxies: [127.0.0.1]}")
         .edge("trusted_proxies: [127.0.0.1], client_address_from: x_forwarded_for")
-        .sections(&format!("{SECTIONS}{more}"));
+        .sections(&upstream.serving(&format!("{SECTIONS}{more}")));
     let node = node.start().await?;
     let mut command = node.command_line()?;
     let output = command.args(["keys", "create", "--client", "acme", "-o", "name"]).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let key = String::from_utf8(output.stdout)?.trim().to_owned();
-    Ok((node, key))
+    Ok((node, key, upstream))
 }
 
 /// The forward-auth response for this key.
@@ -76,7 +78,7 @@ async fn slowed_count(node: &Tollgate, api: &str) -> anyhow::Result<u64> {
 
 #[tokio::test]
 async fn wrong_keys_are_slowed_by_default() -> anyhow::Result<()> {
-    let (node, key) = start("").await?;
+    let (node, key, _upstream) = start("").await?;
     let first = forward_auth(&node, "192.0.2.1", "guess").await?;
     ensure!(first.status == 401 && slowed_count(&node, "forward_auth").await? == 0, "{first:?}");
     let response = wait::until("a slowed guess", TIMEOUT, async || {
@@ -101,7 +103,7 @@ async fn wrong_keys_are_slowed_by_default() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_valid_key_passes_beside_guesses() -> anyhow::Result<()> {
-    let (node, key) = start(FEW).await?;
+    let (node, key, _upstream) = start(FEW).await?;
     let edge = node.edge_addr()?;
     // More than may wait for a late answer at the same time.
     let flood = async {
@@ -136,7 +138,7 @@ async fn a_valid_key_passes_beside_guesses() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn ext_authz_refuses_slowed_guesses() -> anyhow::Result<()> {
-    let (node, key) = start(FEW).await?;
+    let (node, key, _upstream) = start(FEW).await?;
     let mut raw = RawGrpc::connect(node.decide_addr()).await?;
     let wrong = check_request("/", "x-api-key", "guess");
     for expected in [401, 401, 401, 429, 429] {

@@ -13,6 +13,7 @@ use tollgate_tests::cluster::{Cluster, ClusterOptions};
 use tollgate_tests::http::{connect_from, post, send_over};
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::without_responses;
 use tollgate_tests::wait::{self, Probe};
 
 use crate::cluster::LIMITS;
@@ -90,7 +91,9 @@ async fn blocks_apply_on_nodes_edges_and_agents() -> anyhow::Result<()> {
     let dir = config_dir_with(b.addresses().decide, &format!("{SECTIONS}upstreams:\n"))?;
     let edge = StandaloneEdge::start(&dir, &[]).await?;
     let http = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
-    let agent = Agent::start(dir.path(), "x", &[c.addresses().decide], http, SECTIONS).await?;
+    let agent =
+        Agent::start(dir.path(), "x", &[c.addresses().decide], http, &without_responses(SECTIONS))
+            .await?;
     let edges = [a.edge_addr()?, b.edge_addr()?, c.edge_addr()?, edge.address].map(Door::Edge);
     let doors = &[&edges[..], &[Door::ForwardAuth(agent.address("http")?)]].concat();
     let created = a.run_json(&["keys", "create", "--client", "acme", "--user", "ann"])?;
@@ -220,7 +223,7 @@ async fn wait_saved_blocks(node: &Tollgate) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
-    let sections = format!("{SECTIONS}{NAMED_LIMITS}");
+    let sections = without_responses(&format!("{SECTIONS}{NAMED_LIMITS}"));
     let node = Tollgate::builder().decide("permissions: [agent]").sections(&sections);
     let mut node = node.start().await?;
     for target in ["--client=acme", "--ip=127.0.1.2"] {
@@ -244,7 +247,7 @@ async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
 #[tokio::test]
 async fn agent_without_blocks_rejects_requests() -> anyhow::Result<()> {
     let lax = "{id: lax, match: {path: /lax}, auth: none, on_unavailable: allow}";
-    let sections = format!("{SECTIONS}  - {lax}\n");
+    let sections = without_responses(&format!("{SECTIONS}  - {lax}\n"));
     let node = Tollgate::builder().decide("permissions: [agent]").sections(&sections);
     let mut node = node.start().await?;
     node.kill()?;

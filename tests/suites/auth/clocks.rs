@@ -7,6 +7,7 @@ use tollgate_tests::cluster::{Cluster, ClusterOptions, NAMES};
 use tollgate_tests::fault_injector::{FaultInjector, Faults};
 use tollgate_tests::http::get;
 use tollgate_tests::issuer::now;
+use tollgate_tests::upstream::without_responses;
 
 use super::blocks::{Door, SECTIONS, wait_status};
 use crate::cluster::LIMITS;
@@ -88,7 +89,8 @@ async fn clocks_without_a_majority_open_no_route() -> anyhow::Result<()> {
     let a = cluster.node("a")?.addresses();
     let (admin, decide) = (a.admin, a.decide);
     let http = ", http: {address: '127.0.0.1:0', forward_auth: {proxies: [127.0.0.1]}}";
-    let agent = Agent::start(cluster.dir(), "x", &[decide], http, SECTIONS).await?;
+    let agent =
+        Agent::start(cluster.dir(), "x", &[decide], http, &without_responses(SECTIONS)).await?;
     let doors = &[
         Door::Edge(cluster.node("a")?.edge_addr()?),
         Door::Edge(cluster.node("b")?.edge_addr()?),

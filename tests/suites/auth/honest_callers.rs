@@ -6,6 +6,7 @@ use tollgate_tests::agent::Agent;
 use tollgate_tests::http::{self, HttpResponse};
 use tollgate_tests::issuer::{ISSUER, Issuer};
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::{Upstream, without_responses};
 
 use super::blocks::{AGENT_HTTP, Door};
 
@@ -29,9 +30,13 @@ routes:
 "#;
 
 async fn start(issuer: &Issuer) -> anyhow::Result<Tollgate> {
+    start_with(issuer, SECTIONS).await
+}
+
+async fn start_with(issuer: &Issuer, sections: &str) -> anyhow::Result<Tollgate> {
     let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());
     let node = node.node("data_dir: data").decide("permissions: [agent]");
-    node.edge("").http("forward_auth: {proxies: [127.0.0.1]}").sections(SECTIONS).start().await
+    node.edge("").http("forward_auth: {proxies: [127.0.0.1]}").sections(sections).start().await
 }
 
 async fn get(node: &Tollgate, path: &str, token: &str) -> anyhow::Result<HttpResponse> {
@@ -115,8 +120,14 @@ async fn withdrawals_survive_a_new_issuer() -> anyhow::Result<()> {
     node.wait_events("config_loaded", 2).await?;
     // A repetition must not narrow them.
     withdraw(&node)?;
-    let agent =
-        Agent::start(node.dir(), "x", &[node.decide_addr()], AGENT_HTTP, &edit(SECTIONS)).await?;
+    let agent = Agent::start(
+        node.dir(),
+        "x",
+        &[node.decide_addr()],
+        AGENT_HTTP,
+        &without_responses(&edit(SECTIONS)),
+    )
+    .await?;
     for door in [Door::Edge(node.edge_addr()?), Door::ForwardAuth(agent.address("http")?)] {
         for (user, status) in [("revoked", 401), ("blocked", 403), ("other", 200)] {
             for (iss, expected) in [("x", status), (ISSUER, 200)] {
@@ -132,7 +143,8 @@ async fn withdrawals_survive_a_new_issuer() -> anyhow::Result<()> {
 #[tokio::test]
 async fn only_different_credentials_are_ambiguous() -> anyhow::Result<()> {
     let issuer = Issuer::new("k")?;
-    let node = start(&issuer).await?;
+    let upstream = Upstream::start().await?;
+    let node = start_with(&issuer, &upstream.serving(SECTIONS)).await?;
     let (ann, bob) = (issuer.token("ann", &json!({}))?, issuer.token("bob", &json!({}))?);
     for (other, status) in [(&ann, 200), (&bob, 400)] {
         for (path, headers) in [

@@ -18,12 +18,14 @@ use tollgate_tests::http;
 use tollgate_tests::issuer::{AUDIENCE, ISSUER, Issuer};
 use tollgate_tests::raw_grpc::RawGrpc;
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::Upstream;
 
 use crate::auth::attacks::{CHECK, check_request, denied_status};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 
 struct Fixture {
     node: Tollgate,
+    upstream: Upstream,
     authority: TestCa,
     issuer: Issuer,
     holder: IssuedCert,
@@ -70,11 +72,12 @@ impl Fixture {
             .file("ca.crt", &authority.pem())
             .edge("tls: {cert: edge.crt, key: edge.key, client_ca: ca.crt, client_auth: request}")
             .http("forward_auth: {proxies: [127.0.0.1], certificate_header: X-Cert}");
-        let node = node.sections(&sections(&issuer)?).start().await?;
+        let upstream = Upstream::start().await?;
+        let node = node.sections(&upstream.serving(&sections(&issuer)?)).start().await?;
         let thumbprint = digest(&SHA256, &STANDARD.decode(base64_der(&holder))?);
         let cnf = json!({"cnf": {"x5t#S256": URL_SAFE_NO_PAD.encode(thumbprint)}});
         let bearer = format!("Bearer {}", issuer.token("ann", &cnf)?);
-        Ok(Self { node, authority, issuer, holder, other, bearer })
+        Ok(Self { node, upstream, authority, issuer, holder, other, bearer })
     }
 
     /// Certificates and their statuses. The holder comes first, so the others meet a cached token.
@@ -113,7 +116,10 @@ async fn edges_require_the_bound_certificate() -> anyhow::Result<()> {
     let fixture = Fixture::start().await?;
     fixture.check_edge(fixture.node.edge_addr()?).await?;
 
-    let dir = config_dir_with(fixture.node.decide_addr(), &sections(&fixture.issuer)?)?;
+    let dir = config_dir_with(
+        fixture.node.decide_addr(),
+        &fixture.upstream.serving(&sections(&fixture.issuer)?),
+    )?;
     let (file, files) = (dir.path().join("edge.yaml"), fixture.node.dir().display());
     let tls = format!(
         "tls: {{cert: '{files}/edge.crt', key: '{files}/edge.key', client_ca: '{files}/ca.crt', \

@@ -29,6 +29,7 @@ limits:
   slots: {by: [client], concurrent: 1}
 routes:
   - {id: held, match: {path: /held}, auth: keys, limits: [slots, invoice], direct_response: {body: ok}}
+  - {id: proxied, match: {path: /proxied}, auth: keys, limits: [invoice]}
   - {id: plain, auth: keys, limits: [invoice], direct_response: {body: ok}}
 upstreams:
   unused: {endpoints: ['127.0.0.1:1']}
@@ -127,13 +128,13 @@ async fn client_cannot_choose_an_id() -> anyhow::Result<()> {
         ("tollgate.decision", "1.1.1.1"),
         ("x-forwarded-method", "GET"),
         ("x-forwarded-host", "a"),
-        ("x-forwarded-uri", "/?tollgate.decision=1.1.1.1"),
+        ("x-forwarded-uri", "/proxied?tollgate.decision=1.1.1.1"),
     ];
     let targets = [
         (node.edge_addr()?, "/"),
         (edge.address, "/"),
         (node.http_addr(), "/auth/nginx"),
-        (node.http_addr(), "/auth/envoy/"),
+        (node.http_addr(), "/auth/envoy/proxied"),
     ];
     for (address, path) in targets.repeat(2) {
         let response =

@@ -12,10 +12,11 @@ use tollgate_config::Config;
 use tollgate_proto::authorization::authorization_client::AuthorizationClient;
 use tollgate_proto::authorization::{AttributeContext, CheckRequest, HttpAttributes, Request};
 use tollgate_proto::message;
-use tollgate_service::authorize::{ROUTE_HASH_KEY, ROUTES_VERSION_KEY};
+use tollgate_service::authorize::{EDGE_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY};
 use tollgate_tests::agent::Agent;
 use tollgate_tests::process::Process;
 use tollgate_tests::tollgate::{ADMIN_SOCKET_VARIABLE, Tollgate};
+use tollgate_tests::upstream::without_responses;
 use tollgate_tests::wait::{self, Probe};
 use tollgate_tests::{binary, http, startup};
 
@@ -283,7 +284,12 @@ async fn unchanged_route_keeps_its_lookalikes() -> anyhow::Result<()> {
     let old = Config::load(&node.config_file())?.authorization;
     let (_, route) = old.table.routes.iter().find(|it| &*it.1.id == "same").context("no route")?;
     let id = old.version.id.to_string();
-    let context = [("route", "same"), (ROUTE_HASH_KEY, &route.hash), (ROUTES_VERSION_KEY, &id)];
+    let context = [
+        ("route", "same"),
+        (ROUTE_HASH_KEY, &route.hash),
+        (ROUTES_VERSION_KEY, &id),
+        (EDGE_KEY, "edge"),
+    ];
     reload(&node, "/paid", "/moved").await?;
     ensure!(authorize(node.decide_addr(), "/PAID", &context).await? != 0);
     ensure!(authorize(node.decide_addr(), "/moved", &context).await? == 0);
@@ -294,8 +300,9 @@ async fn unchanged_route_keeps_its_lookalikes() -> anyhow::Result<()> {
 async fn agent_counts_or_fails_closed() -> anyhow::Result<()> {
     let mut node = start_node().await?;
     let nodes = [node.decide_addr()];
-    let old = Agent::start(node.dir(), "old", &nodes, "", FILE).await?;
-    let new = Agent::start(node.dir(), "new", &nodes, "", &FILE.replace("first", "second")).await?;
+    let file = without_responses(FILE);
+    let old = Agent::start(node.dir(), "old", &nodes, "", &file).await?;
+    let new = Agent::start(node.dir(), "new", &nodes, "", &file.replace("first", "second")).await?;
     let call = async |agent: &Agent| authorize(agent.address("decide")?, "/free", &[]).await;
     ensure!(call(&old).await? == 0);
     until("a refusal", async || {

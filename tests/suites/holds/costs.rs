@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
+use tollgate_tests::upstream::without_responses;
 
 use super::model::{DELTA, DONE, LONG_EVENTS, Model, TOKENS};
 use super::{STREAM, TIMEOUT, open, read_until, remaining, send, status, wait_remaining};
@@ -41,6 +42,11 @@ upstreams:
   gone: {{endpoints: ['{gone}']}}
 "#
     )
+}
+
+/// The same behind Envoy, which answers `/own` itself.
+pub(super) fn proxy_sections(model: SocketAddr, gone: SocketAddr) -> String {
+    without_responses(&sections(model, gone))
 }
 
 /// Runs `test` with the model, the node's HTTP listener, and each kind of edge.

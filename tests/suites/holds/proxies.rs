@@ -8,7 +8,7 @@ use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
-use super::costs::{BUDGET, ENDS, HELD, expect_costs, sections};
+use super::costs::{BUDGET, ENDS, HELD, expect_costs, proxy_sections};
 use super::model::{Model, TOKENS};
 use super::{TIMEOUT, open, remaining, wait_remaining};
 use crate::listeners::closed::{create_token, start_agent};
@@ -30,7 +30,7 @@ async fn envoy_holds_and_settles() -> anyhow::Result<()> {
         return Ok(());
     };
     let model = Model::start().await?;
-    let sections = sections(model.address, model.address);
+    let sections = proxy_sections(model.address, model.address);
     let node = Tollgate::builder().sections(&sections).decide("anonymous: false").start().await?;
     let token = create_token(&node, "caller")?.text;
     let agent = start_agent(&node, &sections).await?;
@@ -108,7 +108,7 @@ async fn long_prices_outlast_a_reload() -> anyhow::Result<()> {
 #[tokio::test]
 async fn forward_auth_is_refused() -> anyhow::Result<()> {
     let model = Model::start().await?;
-    let node = Tollgate::builder().sections(&sections(model.address, model.address));
+    let node = Tollgate::builder().sections(&proxy_sections(model.address, model.address));
     let node = node.http("forward_auth: {proxies: [127.0.0.1]}").start().await?;
     let headers =
         [("x-forwarded-method", "GET"), ("x-forwarded-host", "a"), ("x-forwarded-uri", "/chat")];

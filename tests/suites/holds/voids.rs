@@ -33,6 +33,7 @@ const SECTIONS: &str = "limits:
 routes:
   - {id: b, match: {path: /b}, auth: none, limits: [bill], direct_response: {body: ok}}
   - {id: a, auth: none, limits: [seen, bill], direct_response: {body: ok}}
+  - {id: proxied, match: {path: /proxied}, auth: none, limits: [seen, bill]}
 upstreams:
   unused: {endpoints: ['127.0.0.1:1']}
 ";
@@ -41,14 +42,15 @@ upstreams:
 async fn expect_void(
     link: &SlowLink,
     proxy: SocketAddr,
+    path: &str,
     node: SocketAddr,
     waits: bool,
 ) -> anyhow::Result<()> {
     let before = remaining(node, "bill").await?;
-    ensure!(http::get(proxy, "/", &[]).await?.status == 200);
+    ensure!(http::get(proxy, path, &[]).await?.status == 200);
     let seen = remaining(node, "seen").await?;
     link.hold_responses(true);
-    let mut client = send(proxy, "/", "").await?;
+    let mut client = send(proxy, path, "").await?;
     wait_remaining(node, "seen", seen - 1, TIMEOUT).await?;
     ensure!(!waits || status(&mut client).await? != 200);
     drop(client);
@@ -62,12 +64,12 @@ async fn expect_voids(decider: SocketAddr, node: SocketAddr) -> anyhow::Result<(
     let link = SlowLink::start(decider, Duration::ZERO).await?;
     let dir = config_dir_with(link.address, SECTIONS)?;
     let edge = StandaloneEdge::start(&dir, &[]).await?;
-    expect_void(&link, edge.address, node, true).await?;
+    expect_void(&link, edge.address, "/", node, true).await?;
 
     let agent = Agent::start(dir.path(), "x", &[link.address], "", SECTIONS).await?;
     let dir = config_dir_with(agent.address("decide")?, SECTIONS)?;
     let edge = StandaloneEdge::start(&dir, &[]).await?;
-    expect_void(&link, edge.address, node, true).await?;
+    expect_void(&link, edge.address, "/", node, true).await?;
 
     let Some(binary) = envoy::binary_or_skip("holds::voids")? else { return Ok(()) };
     let upstream = Upstream::start().await?;
@@ -75,8 +77,8 @@ async fn expect_voids(decider: SocketAddr, node: SocketAddr) -> anyhow::Result<(
         recipe(link.address, upstream.address()).replace("key: authorization", "key: unused");
     let envoy =
         Envoy::start_text(&binary, &text.replace("timeout: 20s", "timeout: 3s"), &[]).await?;
-    expect_void(&link, envoy.address(), node, true).await?;
-    expect_void(&link, envoy.address(), node, false).await
+    expect_void(&link, envoy.address(), "/proxied", node, true).await?;
+    expect_void(&link, envoy.address(), "/proxied", node, false).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,9 +122,9 @@ async fn envoy_repeats_a_void_until_the_ledger_has_it() -> anyhow::Result<()> {
     let text = recipe(agent.address("decide")?, upstream.address());
     let envoy =
         Envoy::start_text(&binary, &text.replace("key: authorization", "key: unused"), &[]).await?;
-    ensure!(envoy.get("/", &[]).await?.status == 200);
+    ensure!(envoy.get("/proxied", &[]).await?.status == 200);
     link.hold_responses(true);
-    ensure!(envoy.get("/", &[]).await?.status == 503);
+    ensure!(envoy.get("/proxied", &[]).await?.status == 503);
     wait::until("a retry", TIMEOUT, async || {
         match envoy.counter("cluster.tollgate-voids.upstream_rq_retry").await {
             Ok(1..) => Probe::Ready(()),

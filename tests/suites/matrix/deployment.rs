@@ -351,7 +351,8 @@ fn render(config: &Value) -> String {
     for (id, own) in config["routes"].as_object().into_iter().flatten() {
         let path = format!("/{id}");
         let mut route = json!({"id": id, "match": {"path": path}, "auth": "none"});
-        if own.get("show_quotas").is_none() && own.get("compose").is_none() {
+        let answers = ["show_quotas", "compose", "direct_response", "redirect"];
+        if answers.iter().all(|key| own.get(key).is_none()) {
             route["upstream"] = "origin".into();
         }
         merge(&mut route, own);

@@ -136,7 +136,10 @@ impl<'a> Runner<'a> {
         let request = PreparedRequest::new(request, self.deployment, &self.keys)?;
         if is_explained {
             let explained = request.explain(self.deployment, turn).await?;
-            let shared = pick(&expected, &["status", "reason", "left", "quota"]);
+            let mut shared = pick(&expected, &["status", "reason", "left", "quota"]);
+            if let Some(own) = expected.get("explain") {
+                merge(&mut shared, own);
+            }
             self.compare("explain", &shared, &explained);
         }
         let received = self.deployment.upstream.received();
@@ -159,7 +162,8 @@ impl<'a> Runner<'a> {
         let members = expected.as_object_mut().context("no mapping")?;
         members.entry("forwarded").or_insert(Value::Bool(is_allowed));
         members.retain(|name, _| {
-            name != "log" && name != "reason" && !self.differences.lacks(kind, name)
+            !["explain", "log", "reason"].contains(&name.as_str())
+                && !self.differences.lacks(kind, name)
         });
         self.compare("response", &expected, &seen);
         Ok(())

@@ -194,8 +194,10 @@ pub(super) struct RawConfig {
     /// matches no route is denied. Default: none. Range: at most {ROUTES_MAX} entries.
     ///
     /// A route has at most one action: `upstream`, `compose`, `redirect`, `direct_response` or
-    /// `show_quotas`. Without an action, the edge returns 404, or 403 with `auth: deny`. Actions, edits,
-    /// `cors` and `deprecated` apply only at the edge.
+    /// `show_quotas`. Without an action, the edge returns 404, or 403 with `auth: deny`.
+    ///
+    /// Behind another proxy, a route that answers itself forwards no request, and a protective edit
+    /// is applied or denies the request. See `docs/concepts/routes.md#behind-another-proxy`.
     pub(super) routes: Vec<RawRoute>,
     /// Services to which the edge forwards requests, by name. Default: none. Range: at most
     /// {UPSTREAMS_MAX} entries.
@@ -252,6 +254,8 @@ pub(super) struct RawBounds {
     /// Maximum size of an entry's key, in bytes. Default: 256.
     pub(super) max_key_size: Size<1, { 64 << 10 }, 256>,
     /// Maximum size of an entry's value. Default: 8KiB.
+    ///
+    /// Envoy's rate-limit calls and `/json` count a longer value by its start, its end and a digest.
     pub(super) max_value_size: Size<1, { 1 << 20 }, { 8 << 10 }>,
     /// Maximum size of a domain name, in bytes. Default: 256.
     pub(super) max_domain_size: Size<1, { 64 << 10 }, 256>,
@@ -260,8 +264,8 @@ pub(super) struct RawBounds {
     /// Memory budget for calls in flight, across all connections. Must be at least
     /// `max_message_size`. Default: 128MiB.
     ///
-    /// A call that exceeds the budget is rejected at once with `RESOURCE_EXHAUSTED` or 503. Short
-    /// calls that arrive whole are not counted and are always served.
+    /// A call that exceeds the budget is rejected at once with `RESOURCE_EXHAUSTED` or 503, and
+    /// Envoy's calls are denied. Short calls that arrive whole are not counted and are always served.
     ///
     /// A waiting gRPC call counts 16 KiB, except for the first two on each connection. An
     /// incomplete body counts its size beyond 4 KiB; over gRPC, the declared length counts. Memory

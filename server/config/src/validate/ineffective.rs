@@ -54,8 +54,9 @@ fn warn_of_response_headers(root: &Field<'_>, raw: &RawConfig) {
     };
     if let Some(index) = raw.routes.iter().position(has_edits) {
         root.key("routes").index(index).key("response_headers").warn(
-            "`response_headers` has no effect because only the edge applies it",
-            "edit the headers in the proxy that forwards these requests",
+            "only the edge applies all of `response_headers`",
+            "edit the headers in the proxy that forwards these requests; behind another proxy, \
+             `remove` denies every request, and only Envoy over gRPC applies `set`",
         );
     }
 }

@@ -9,7 +9,7 @@ use tollgate_config::WebhookEvent;
 use tollgate_config::authorization::{KeySource, ProviderSettings};
 use tollgate_config::stranded::Definitions;
 use tollgate_core::path::PathOptions;
-use tollgate_edge::{DenialFormats, Route};
+use tollgate_edge::{DenialFormats, EdgeRules, Route};
 use tollgate_registry::Registry;
 
 use super::{Authorization, SharedAuthState};
@@ -58,6 +58,7 @@ pub fn authorization(
         hashes: table.routes.iter().map(|(_, route)| hash(route)).collect(),
         settings: table.routes.iter().map(|(_, it)| (Arc::clone(&it.id), it.into())).collect(),
         denial_formats: DenialFormats::new(&table),
+        edge_rules: EdgeRules::by_route(&table),
         table,
         version: Arc::clone(&config.version),
         trusted_proxies: config.trusted_proxies.clone(),

@@ -12,7 +12,7 @@ use tollgate_auth::{
     AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ResponseCost, RouteLimit,
 };
 use tollgate_core::error_code::ErrorCode;
-use tollgate_edge::{FormattedDenial, parse_address};
+use tollgate_edge::{EdgeRules, FormattedDenial, ProxiedRequest, parse_address};
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
 };
@@ -22,6 +22,7 @@ use super::context_keys::{
     DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
     PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
 };
+use super::other_proxies::{describe, rules_for};
 use crate::decide::Receipt;
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
@@ -106,13 +107,40 @@ pub(crate) fn response<R>(
             headers.push(("accept-encoding", "identity".into()));
         }
     }
-    let http = HttpResponseView::Ok {
+    let mut http = HttpResponseView::Ok {
         headers,
         headers_to_remove: mutations.removed().collect(),
         query_parameters_to_remove: allowed.stripped_parameters().collect(),
         response_headers: limit_headers.collect(),
     };
+    if let Some(rules) = rules_for(result.authorization, request, &result.verdict) {
+        add_edits(rules, request, &describe(request, &id), &mut http);
+    }
     encode(&CheckResponseView { http, metadata })
+}
+
+/// Adds a route's header edits to the instructions for an allowed request.
+#[inline(never)]
+fn add_edits<'a>(
+    rules: &'a EdgeRules,
+    request: &AuthRequest<'a>,
+    described: &ProxiedRequest<'_>,
+    http: &mut HttpResponseView<'a>,
+) {
+    let HttpResponseView::Ok { headers, headers_to_remove, response_headers, .. } = http else {
+        return;
+    };
+    let edits = rules.render(described);
+    let sent = request.headers.iter().map(|(name, _)| name);
+    let spellings = sent.filter(|name| rules.removes_header(name));
+    // The remaining cookies are the client's. Other values are Tollgate's own, and stay.
+    headers.retain(|(name, _)| *name != "cookie" || !edits.remove.contains(name));
+    headers.extend(edits.set.into_iter().map(|(name, value)| (name, value.into())));
+    headers_to_remove.extend(edits.remove.into_iter().chain(spellings));
+    // ext_authz removes headers after it has set them.
+    headers_to_remove.retain(|removed| headers.iter().all(|(name, _)| name != removed));
+    response_headers
+        .extend(edits.set_in_response.into_iter().map(|(name, value)| (name, value.into())));
 }
 
 /// The response to a request that was denied without a verdict.

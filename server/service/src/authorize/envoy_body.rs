@@ -8,6 +8,7 @@ use tollgate_core::request_body::NO_BODY_KEY;
 use tollgate_edge::{BodyReading, RequestBody};
 use tollgate_proto::authorization::{BodyView, CheckResponseView};
 
+use super::other_proxies::WITHOUT_BODY;
 use super::{AuthzResult, AuthzService, after_delay, response};
 use crate::call_info::CallInfo;
 use crate::snapshot::Authorization;
@@ -17,9 +18,6 @@ const PARTIAL: &str = "x-envoy-auth-partial-body";
 /// The context extension that says that the filter has `with_request_body`. Without that setting,
 /// the check for a chunked body looks like the check for none.
 const SENDS_BODY_KEY: &str = "tollgate.sends_body";
-
-/// The methods whose requests usually have neither a body nor its length.
-const WITHOUT_BODY: [&str; 4] = ["GET", "HEAD", "DELETE", "OPTIONS"];
 
 /// What Envoy writes for a byte that is not UTF-8, unless it has `pack_as_bytes`.
 const REPLACEMENT: char = '!';

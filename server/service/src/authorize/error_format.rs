@@ -6,6 +6,7 @@ use tollgate_edge::{DeniedRequest, FormattedDenial};
 use super::AuthzResult;
 use super::envoy::is_grpc;
 use super::limit_result::retry_after;
+use super::other_proxies::describe;
 
 impl AuthzResult<'_> {
     /// The denial in its route's format, if that applies.
@@ -21,13 +22,7 @@ impl AuthzResult<'_> {
         }
         formats.render(&DeniedRequest {
             route: request.context_value(ROUTE_KEY),
-            method: request.method,
-            scheme: request.scheme,
-            host: request.host,
-            target: request.target,
-            headers: &request.headers,
-            client: request.source,
-            decision_id: &self.id.to_text(),
+            request: describe(request, &self.id.to_text()),
             status: denial.status(),
             body: &denial.body(),
             retry_after: retry_after(&self.headers),

@@ -19,9 +19,10 @@ use tollgate_auth::{AuthRequest, Authorized, CustomResponse, Denial, Headers};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::path::PathError;
 use tollgate_core::request_body::FORM_METHODS_KEY;
-use tollgate_edge::{FormattedDenial, parse_address};
+use tollgate_edge::{EdgeRules, FormattedDenial, parse_address};
 
 use super::AuthzResult;
+use super::other_proxies::rules_for;
 use crate::respond::{self, FullResponse};
 
 /// The prefix of all these paths.
@@ -124,7 +125,9 @@ impl ProxyKind {
                 }
                 response
             }
-            Ok(allowed) => self.allow(request, allowed),
+            Ok(allowed) => {
+                self.allow(request, allowed, rules_for(result.authorization, request, verdict))
+            }
         };
         for (name, value) in headers {
             add_header(&mut response, *name, value);
@@ -148,18 +151,23 @@ impl ProxyKind {
         })
     }
 
-    fn allow(self, request: &AuthRequest<'_>, allowed: &Authorized<'_>) -> FullResponse {
+    fn allow(
+        self,
+        request: &AuthRequest<'_>,
+        allowed: &Authorized<'_>,
+        rules: Option<&EdgeRules>,
+    ) -> FullResponse {
         let mutations = allowed.mutations(request);
         let mut response = respond::text(StatusCode::OK, "");
         for (name, value) in &mutations.set {
             add_header(&mut response, *name, value.as_bytes());
         }
         if self == Self::Envoy {
-            add_header(
-                &mut response,
-                TO_REMOVE,
-                mutations.removed().collect::<Vec<_>>().join(", "),
-            );
+            // Envoy shows only the headers in its `allowed_headers`, so the request may have these.
+            let of_route = rules.into_iter().flat_map(EdgeRules::removed_headers);
+            let of_route = of_route.filter(|name| mutations.set.iter().all(|(set, _)| set != name));
+            let removed: Vec<_> = mutations.removed().chain(of_route).collect();
+            add_header(&mut response, TO_REMOVE, removed.join(", "));
             mutations.cookies.iter().for_each(|left| add_header(&mut response, COOKIE, left));
             return response;
         }

@@ -23,6 +23,7 @@ mod logged_limits;
 mod matched_limits;
 mod newest_rules;
 mod observe;
+mod other_proxies;
 mod overrule;
 mod own_quotas;
 mod passthrough;
@@ -49,6 +50,7 @@ use std::time::Duration;
 
 use tollgate_auth::{AuthRequest, AuthVerdict, Denial, DenialKind};
 use tollgate_core::time::Monotonic;
+use tollgate_core::time_range::TimeRange;
 use tollgate_proto::limit_headers::Retry;
 use tollgate_registry::Registry;
 use tollgate_runtime::boxed::out_of_line;
@@ -248,7 +250,7 @@ impl AuthzService {
                     newest.evaluate(newest, request, asker.assumed(), time).await
                 };
                 verdict = self.passthrough.enforce(request, authorized);
-                overrule(active, request, &mut verdict, time);
+                self.overrule(active, request, &mut verdict, time);
                 limits.after_auth(&verdict, &mut limited).await;
             }
             let mut headers = limited.headers();
@@ -284,6 +286,22 @@ impl AuthzService {
         self.log.write(request, &result);
         self.observe(observation, active, request, &result, now);
         (respond(result), delay)
+    }
+
+    /// Applies the denials that depend on more than the route's credentials and policy.
+    #[inline]
+    fn overrule(
+        &self,
+        active: &ActiveConfig,
+        request: &AuthRequest<'_>,
+        verdict: &mut AuthVerdict<'_>,
+        time: TimeRange,
+    ) {
+        overrule(active, request, verdict, time);
+        let authorization = &active.authorization;
+        if self.api != Api::Edge && !authorization.edge_rules.is_empty() {
+            other_proxies::enforce(self.api, authorization, request, verdict);
+        }
     }
 
     /// Turns the denial of an invalid API key into a rate limit denial if its address has sent too

@@ -14,7 +14,7 @@ use tollgate_auth::{
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::stranded::Definitions;
 use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
-use tollgate_edge::{BodyReader, DenialFormats, RouteTable};
+use tollgate_edge::{BodyReader, DenialFormats, EdgeRules, RouteTable};
 use tollgate_registry::{BlockTable, Registry};
 
 use super::{RouteSettings, ValueSources};
@@ -29,6 +29,8 @@ pub struct Authorization {
     pub table: Arc<RouteTable>,
     /// The routes' error formats, for other proxies than the edge.
     pub denial_formats: DenialFormats,
+    /// The routes' answers and protective edits, for other proxies than the edge, by id.
+    pub edge_rules: HashMap<Arc<str>, EdgeRules>,
     /// The readers of the routes whose rules read the body, by id.
     pub body_readers: HashMap<Arc<str>, Arc<BodyReader>>,
     /// The hash of each route's configuration, by id.

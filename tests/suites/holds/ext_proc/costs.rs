@@ -10,7 +10,7 @@ use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
-use super::super::costs::{ENDS, ENDS_WITH_PROMPT, expect_costs, open_websocket, sections};
+use super::super::costs::{ENDS, ENDS_WITH_PROMPT, expect_costs, open_websocket, proxy_sections};
 use super::super::model::{DELTA, DONE, Model, TOKENS};
 use super::super::{STREAM, TIMEOUT, open, read_until, remaining, send, status, wait_remaining};
 use super::{DUPLEX, Recipe, lacks_envoy};
@@ -46,7 +46,7 @@ async fn recipe_charges_like_the_edge() -> anyhow::Result<()> {
         return Ok(());
     }
     let (model, gone) = (Model::start().await?, HeldPort::any()?);
-    let sections = sections(model.address, gone.address()?);
+    let sections = proxy_sections(model.address, gone.address()?);
     let node = Tollgate::builder().sections(&sections).decide("anonymous: false").start().await?;
     let token = create_token(&node, "caller")?.text;
     let agent = start_agent(&node, &sections).await?;
@@ -81,7 +81,7 @@ async fn every_mode_charges_alike() -> anyhow::Result<()> {
         return Ok(());
     }
     let (model, gone) = (Model::start().await?, HeldPort::any()?);
-    let node = Tollgate::builder().sections(&sections(model.address, gone.address()?));
+    let node = Tollgate::builder().sections(&proxy_sections(model.address, gone.address()?));
     let node = node.start().await?;
     let recipe = Recipe::new(&[node.decide_addr()], model.address)?;
     let recipe = recipe.with_failing_routes(gone.address()?)?;
@@ -112,7 +112,7 @@ async fn response_above_the_buffer_is_free() -> anyhow::Result<()> {
         return Ok(());
     }
     let model = Model::start().await?;
-    let node = Tollgate::builder().sections(&sections(model.address, model.address));
+    let node = Tollgate::builder().sections(&proxy_sections(model.address, model.address));
     let node = node.start().await?;
     let recipe = Recipe::new(&[node.decide_addr()], model.address)?;
     let mut recipe = recipe.with_modes("BUFFERED", "BUFFERED");
@@ -165,7 +165,7 @@ async fn websocket_keeps_its_slot() -> anyhow::Result<()> {
     }
     let model = Model::start().await?;
     let node =
-        Tollgate::builder().sections(&sections(model.address, model.address)).start().await?;
+        Tollgate::builder().sections(&proxy_sections(model.address, model.address)).start().await?;
     let mut recipe = Recipe::new(&[node.decide_addr()], model.address)?;
     recipe.manager()["upgrade_configs"] = serde_json::json!([{"upgrade_type": "websocket"}]);
     let envoy = recipe.start().await?;
