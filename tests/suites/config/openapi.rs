@@ -25,6 +25,7 @@ const DOCUMENTS: [(&str, &str, usize, usize); 3] = [
 
 const CATCH_ALLS: &str = "  - {id: rest, match: {path: /*}, auth: none, upstream: app}
   - {id: prefixes, match: {path: [/api/v3/*, /2010-04-01/*, /v1/*]}, auth: none, upstream: app}
+authorization: {path_suffixes: false, form_methods: false}
 ";
 
 const SHOP: &str = "
@@ -83,12 +84,14 @@ async fn real_operations_reach_their_own_routes() -> anyhow::Result<()> {
         let (document, routes) = (vectors.join(name), dir.path().join(name).join("api.yaml"));
         let (main, messages) = import(&document, &routes, &["--upstream", "app"])?;
         assert_eq!(messages.matches("): denied").count(), unsecured, "{messages}");
+        // The catch-alls bring their own.
+        let main = main.split("authorization:\n").next().unwrap_or_default();
         let app = format!("upstreams: {{app: {{endpoints: ['{}']}}}}\n", upstream.address());
         let node = Tollgate::builder()
             .edge("")
             .env("API_PETSTORE_AUTH_ISSUER", &format!("https://{}", upstream.address()))
             .env("API_PETSTORE_AUTH_AUDIENCE", "pets")
-            .sections(&[&*main, &app, &fs::read_to_string(&routes)?, CATCH_ALLS].concat())
+            .sections(&[main, &app, &fs::read_to_string(&routes)?, CATCH_ALLS].concat())
             .start()
             .await?;
         let mut reached = BTreeSet::new();

@@ -33,7 +33,8 @@ fn first_tests_pass_without_secrets() -> anyhow::Result<()> {
 fn exit_codes_tell_failures_apart() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let write = |name, text: &str| fs::write(dir.path().join(name), text);
-    write("tollgate.yaml", "include: [team.yaml]\nroutes: [{id: api, auth: none}]")?;
+    let main = "include: [team.yaml]\nauthorization: {path_suffixes: false}\n";
+    write("tollgate.yaml", &format!("{main}routes: [{{id: api, auth: none}}]"))?;
     write("team.yaml", "routes: [{id: admin, match: {path: /admin}, auth: deny}]")?;
     write("fails.yaml", "\u{feff}- name: a\r\n  steps:\r\n  - {request: /, expect: 403}")?;
     write("invalid.yaml", "- name: a\n  steps:\n  - {request: /, expct: 200}")?;
