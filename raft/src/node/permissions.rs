@@ -14,8 +14,19 @@ use super::data_dir::{GROUPS, LOST, PREVIOUS};
 use crate::events::{self, log};
 
 /// The entries of a dedicated data directory: the node's and the file system's.
-const OWN_FILES: [&str; 8] =
-    ["counters", "lock", "identity", "identity.new", GROUPS, LOST, PREVIOUS, "lost+found"];
+const OWN_FILES: [&str; 11] = [
+    "acme.key",
+    "config-baseline",
+    "route-versions",
+    "counters",
+    "lock",
+    "identity",
+    "identity.new",
+    GROUPS,
+    LOST,
+    PREVIOUS,
+    "lost+found",
+];
 
 /// Others may write.
 const WRITABLE: u32 = 0o002;

@@ -23,6 +23,7 @@ use crate::edge::standalone::{StandaloneEdge, config_dir_with};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) const SECTIONS: &str = "providers: {keys: {api_key: {}}}
+authorization: {path_suffixes: false}
 routes:
   - {id: open, auth: none, direct_response: {body: open}}
   - {id: keys, match: {path: /keys}, auth: keys, direct_response: {body: keys}}

@@ -12,14 +12,15 @@ use super::blocks::{AGENT_HTTP, Door};
 
 const SECTIONS: &str = r#"providers:
   corp: {jwt: {issuer: 'https://idp.example', audiences: [api], keys: {file: keys.json}}}
-  own: {jwt: {audiences: [api], keys: {file: keys.json}}}
-  second: {jwt: {audiences: [api], keys: {file: keys.json}, from: [{header: x-token}, {cookie: t}, {query: t}]}}
+  own: {jwt: {audiences: [api], keys: {file: keys.json}, claims: {user_prefix: "", client_prefix: ""}}}
+  second: {jwt: {audiences: [api], keys: {file: keys.json}, from: [{header: x-token}, {cookie: t}, {query: t}],
+    claims: {user_prefix: "", client_prefix: ""}}}
 requirements:
   optional: {any: [corp, own], allow_missing: true}
   both: {all: [corp, second]}
   overlap: {any: [corp, both]}
 limits: {failed: {by: [ip], limit: 20, window: 365d}}
-authorization: {failed_limits: [failed]}
+authorization: {failed_limits: [failed], path_suffixes: false, form_methods: false}
 routes:
   - {id: corp, match: {path: /corp}, auth: corp, direct_response: {body: ok}}
   - {id: second, match: {path: /second}, auth: second, direct_response: {body: ok}}

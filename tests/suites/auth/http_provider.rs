@@ -75,7 +75,7 @@ fn with_addresses(sections: &str, service: SocketAddr, upstream: SocketAddr) -> 
 fn example(part: &str) -> anyhow::Result<String> {
     let block = DOCUMENT.split("```").skip(1).step_by(2).find(|block| block.contains(part));
     let lines = Vec::from_iter(block.context("no example")?.lines().skip(1));
-    ensure!(lines.len() <= 5, "{lines:?}");
+    ensure!(lines.len() <= 6, "{lines:?}");
     Ok((lines.join("\n") + "\n").replace("}]\n", ", upstream: shop}]\n"))
 }
 

@@ -80,7 +80,7 @@ providers:
         let (_, section) = DOCUMENT.split_once(&format!("## {heading}\n")).context("no heading")?;
         let (_, block) = section.split_once("# in tollgate.yaml\n").context("no recipe")?;
         let mut recipe = block.split("```").next().unwrap_or_default().replace("/min", "/d");
-        ensure!(recipe.lines().count() <= 3, "{recipe}");
+        ensure!(recipe.lines().count() <= 4, "{recipe}");
         for (from, to) in changes {
             ensure!(recipe.contains(from), "no `{from}` in {recipe}");
             recipe = recipe.replace(from, to);

@@ -32,7 +32,7 @@ async fn compose_example_holds_its_limit() -> anyhow::Result<()> {
     expect_runnable(&compose["services"]["tollgate"], "command")?;
     expect_runnable(&compose["services"]["agent"], "command")?;
     expect_valid_config(&text("agent/tollgate.yaml")?, "none")?;
-    ensure!(config["agent"]["nodes"] == json!(["tollgate:8081"]));
+    ensure!(config["agent"]["nodes"] == json!(["http://tollgate:8081"]));
     let permissions = format!("permissions: {}", config["listeners"]["grpc"]["permissions"]);
     let limits = format!("limits: {}", config["limits"]);
     let node = Tollgate::builder().decide(&permissions).sections(&limits).start().await?;
