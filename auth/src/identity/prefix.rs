@@ -28,6 +28,11 @@ impl NamePrefix {
         self.text.is_some()
     }
 
+    /// Whether the file sets it to the empty text, so that equal names are one caller.
+    pub fn is_shared(&self) -> bool {
+        self.text.as_deref() == Some("")
+    }
+
     /// The text with which all of the provider's names start.
     pub fn start(&self) -> &str {
         let text = self.text.as_deref().unwrap_or_default();
@@ -37,8 +42,7 @@ impl NamePrefix {
     /// Leaves the names that start with `other` to the provider that has this prefix. Otherwise an
     /// issuer without a prefix could pose as any other, by calling a user `corp:ann`.
     pub fn yield_to(&mut self, other: &str) {
-        let is_shared = self.text.as_deref() == Some("");
-        if !is_shared && other != self.start() && other.starts_with(self.start()) {
+        if !self.is_shared() && other != self.start() && other.starts_with(self.start()) {
             self.foreign.push(other.into());
         }
     }

@@ -47,6 +47,9 @@ impl PeerDialer {
     }
 
     async fn connect(self, target: Target) -> io::Result<BoxIo> {
+        // Read first, because the call that waits for this connection carries the secret only if the
+        // old handshake was in use when it was made.
+        let may_fall_back = self.old_handshake.is_in_use();
         let stream = self.open(&target).await?;
         let error = match self.secret.connect(stream).await {
             Ok(stream) => {
@@ -65,7 +68,7 @@ impl PeerDialer {
             Some(refusal) if tls::certificate_alert(refusal).is_some() => {
                 tls::describe_error(&error)
             }
-            Some(_) if self.old_handshake.is_in_use() => return self.open(&target).await,
+            Some(_) if may_fall_back => return self.open(&target).await,
             Some(TlsError::InvalidMessage(_)) => return Err(io::Error::other(NO_TLS)),
             Some(_) => "the member requires TLS with certificates, but this node has no \
                         `cluster.tls`, or has `plaintext: send`"

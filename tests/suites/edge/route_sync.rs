@@ -31,7 +31,7 @@ limits:
   first-billed: {by: [], limit: 1000, window: year, metered: true}
   small: {by: [], limit: 2, window: 365d}
   early: {by: [], limit: 1000, window: 365d}
-authorization: {limits: [early]}
+authorization: {limits: [early], path_suffixes: false}
 routes:
   - {id: first, match: {path: /open}, auth: none, direct_response: {body: first}}
   - {id: paid, match: {path: /paid}, auth: first-keys, limits: [first-billed, small], direct_response: {body: paid}}
@@ -292,7 +292,9 @@ async fn unchanged_route_keeps_its_lookalikes() -> anyhow::Result<()> {
     ];
     reload(&node, "/paid", "/moved").await?;
     ensure!(authorize(node.decide_addr(), "/PAID", &context).await? != 0);
-    ensure!(authorize(node.decide_addr(), "/moved", &context).await? == 0);
+    // The newest rules apply too.
+    ensure!(authorize(node.decide_addr(), "/moved", &context).await? != 0);
+    ensure!(authorize(node.decide_addr(), "/other", &context).await? == 0);
     Ok(())
 }
 

@@ -55,11 +55,13 @@ pub(super) fn change(
         (Some(old), None) => (["Deleted the record of", "Would delete the record of"], old),
         (None, None) => return String::new(),
     };
-    let rest = after
-        .as_ref()
-        .map_or_else(|| "Its API keys, credits and history stay.\n".to_owned(), fields);
+    let rest = after.as_ref().map_or_else(|| DELETED.to_owned(), fields);
     format!("{} client {}\n{rest}", verbs[usize::from(*dry_run)], sanitize(&client.name))
 }
+
+/// What a deletion does besides removing the record.
+const DELETED: &str = "A deletion revokes its API keys, and denies its tokens and certificates until \
+                       you create it again. Its credits and history stay.\n";
 
 fn fields(client: &ClientRow) -> String {
     let fields = [

@@ -11,7 +11,7 @@ use tollgate_listen::tls::Tls;
 use super::Field;
 use crate::Listeners;
 use crate::exposure::{GRPC_PORT, HTTP_PORT, is_local, is_loopback, is_loopback_network};
-use crate::raw::{OFF, RawClientAuth, RawConfig, RawTls};
+use crate::raw::{OFF, RawClientAuth, RawConfig, RawListeners, RawTls};
 use crate::report::excerpt;
 
 /// What the file says about the gRPC or the HTTP listener.
@@ -33,6 +33,31 @@ struct DecisionListener<'a> {
 pub(super) fn validate(root: &Field<'_>, raw: &mut RawConfig) {
     raw.listeners.grpc.address = DecisionListener::grpc(raw).validate(root, raw);
     raw.listeners.http.address = DecisionListener::http(raw).validate(root, raw);
+}
+
+/// Refuses an empty `allow_from` on a listener that other machines reach. Removing the last entry
+/// must not open what the list has guarded.
+pub(super) fn refuse_empty_allow_lists(root: &Field<'_>, raw: &RawListeners) {
+    let check = |listener: Field<'_>, address: &str, networks: &[String]| {
+        let field = listener.key("allow_from");
+        if networks.is_empty() && field.is_written() && is_beyond_loopback(address) {
+            field.reject_if_decoded(
+                "an empty `allow_from` would allow all addresses",
+                "list the allowed networks; to allow all, write `[0.0.0.0/0, \"::/0\"]`",
+            );
+        }
+    };
+    let section = root.key("listeners");
+    check(section.key("grpc"), &raw.grpc.address, &raw.grpc.allow_from);
+    check(section.key("http"), &raw.http.address, &raw.http.allow_from);
+    check(section.key("admin"), &raw.admin.address, &raw.admin.allow_from);
+    check(section.key("edge"), &raw.edge.address, &raw.edge.allow_from);
+    let edge = section.key("edge");
+    for (field, other) in edge.key("additional_addresses").items(&raw.edge.additional_addresses) {
+        if let Some(networks) = &other.allow_from {
+            check(field, &other.address, networks);
+        }
+    }
 }
 
 /// Refuses a decision listener that accepts the certificates of the edge's customers.
@@ -157,9 +182,9 @@ impl<'a> DecisionListener<'a> {
                     excerpt(address)
                 ),
                 format!(
-                    "under `listeners.{name}`, add `anonymous: false` to require tokens, \
-                     `allow_from: [10.0.0.0/8]` to serve your callers' networks, or `anonymous: \
-                     true` to serve everybody"
+                    "under `listeners.{name}`, add `allow_from: [10.0.0.0/8]` to serve your \
+                     callers' networks, `anonymous: false` once your callers have tokens, or \
+                     `anonymous: true` to serve everybody"
                 ),
             );
         };
@@ -184,8 +209,8 @@ impl<'a> DecisionListener<'a> {
             ),
             (_, Some(reason)) => (
                 reason,
-                "`anonymous: false` to serve other machines with tokens, `allow_from: \
-                 [10.0.0.0/8]` to serve your callers' networks"
+                "`allow_from: [10.0.0.0/8]` to serve your callers' networks, `anonymous: false` \
+                 once your callers have tokens"
                     .to_owned(),
             ),
             (_, None) => return,

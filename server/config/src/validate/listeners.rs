@@ -84,15 +84,7 @@ pub(super) fn validate(root: &Field<'_>, raw: &raw::RawListeners, base_dir: &Pat
 
 /// Networks that a listener or a route accepts; empty allows all.
 pub(super) fn allow_from(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {
-    let field = section.key("allow_from");
-    // Removing the last entry opens what it guarded.
-    if raw.is_empty() && field.is_written() {
-        field.warn(
-            "an empty `allow_from` allows all addresses",
-            "list the allowed networks; to allow all, write `[0.0.0.0/0, \"::/0\"]`",
-        );
-    }
-    bounded_networks(&field, raw)
+    bounded_networks(&section.key("allow_from"), raw)
 }
 
 fn bounded_networks(section: &Field<'_>, raw: &[String]) -> Vec<IpNet> {

@@ -278,10 +278,21 @@ fn listeners_can_be_off_or_restricted() {
 #[test]
 fn extra_edge_addresses_inherit_allowlist() {
     let text = "listeners: {edge: {address: '[::]:1', allow_from: [10.0.0.0/8], \
-                additional_addresses: [{address: '[::]:2'}, {address: '[::]:3', allow_from: []}]}}";
+                additional_addresses: [{address: '[::]:2'}, \
+                {address: '[::]:3', allow_from: ['::/0', 0.0.0.0/0]}]}}";
     let listeners = read(text).unwrap().listeners;
     let counts: Vec<_> = listeners.edges().map(|(_, it)| it.allow_from.len()).collect();
-    assert_eq!(counts, [1, 1, 0]);
+    assert_eq!(counts, [1, 1, 2]);
+}
+
+#[test]
+fn empty_allowlist_opens_no_listener() {
+    for name in ["edge", "admin"] {
+        let text =
+            |address| format!("listeners: {{{name}: {{address: '{address}', allow_from: []}}}}");
+        assert_issues(&read(&text(":1")).unwrap_err(), &[format!("listeners.{name}.allow_from")]);
+        read(&text("127.0.0.1:1")).unwrap();
+    }
 }
 
 #[test]

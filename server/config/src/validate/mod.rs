@@ -161,6 +161,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     let bounds = bounds(root, &raw.bounds);
     let listeners = listeners::validate(root, &raw.listeners, &inputs.base_dir);
     exposure::refuse_shared_ca(root, &listeners);
+    exposure::refuse_empty_allow_lists(root, &raw.listeners);
     let renames = Arc::new(renames::validate(root, raw));
     let limits = limits::validate(root, raw, &renames.limits, bounds.entries_max, inputs);
     long_term::warn_of_volatile_months(root, raw);

@@ -62,8 +62,7 @@ fn equivalent_routes_hash_the_same() {
       path: /a/:b
       headers: {}
       query: {}
-      cookies: {}
-      client_ips: []";
+      cookies: {}";
     assert_eq!(hash(ROUTE), hash(block));
     assert_eq!(hash("{id: r, auth: none}"), hash("{id: r, match: {path: '/*'}, auth: none}"));
 }

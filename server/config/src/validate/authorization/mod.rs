@@ -24,6 +24,7 @@ mod resources;
 mod route_limits;
 mod route_rollouts;
 mod routes;
+mod shared_claims;
 mod shared_headers;
 mod takeovers;
 mod tenants;
@@ -99,6 +100,7 @@ pub(super) fn validate(
     claimed_limits::validate(root, raw, &named);
     let mut routes = routes::validate(root, raw, &named, &requirements, &providers, &expressions);
     names::refuse_shared(root, &providers, &routes);
+    shared_claims::refuse(root, &providers, &routes);
     let published = resources::publish(root, raw, &providers, &mut routes);
     let section = root.key("authorization");
     let before = named.before_auth(&section.key("limits"), &raw.authorization.limits);

@@ -146,10 +146,8 @@ fn refuse(
         ProviderSettings::Certificate { .. } => "certificate",
     };
     let is_certificate = matches!(provider.kind, ProviderSettings::Certificate { .. });
-    let line = |prefix: &str| match is_certificate {
-        true => format!("`{key}: \"{prefix}\"`"),
-        false => format!("`claims: {{{key}: \"{prefix}\"}}`"),
-    };
+    let parent = if is_certificate { "" } else { ".claims" };
+    let line = |prefix: &str| format!("`{key}: \"{prefix}\"`");
     let sources = match rival {
         Some(rival) => format!("providers `{}` and `{name}`", rival.name),
         None if is_certificate => format!("different entries in the `trust` of provider `{name}`"),
@@ -170,8 +168,10 @@ fn refuse(
     section.key(name).key(method).reject_if_decoded(
         format!("{noun}s with the same name from {sources} would {shared}"),
         format!(
-            "to keep them apart, {apart}, which gives this provider's {noun}s new names and \
-             counters; to keep the names, and treat equal ones as one {noun}, add {}",
+            "to keep the names, and treat equal ones as one {noun}, add {} under \
+             `providers.{name}.{method}{parent}`; to keep them apart, {apart} there, which renames \
+             this provider's {noun}s: first repeat their blocks, records and credits under the new \
+             names, because those of the old names no longer apply",
             line("")
         ),
     );

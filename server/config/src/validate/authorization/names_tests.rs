@@ -48,6 +48,22 @@ fn names_of_two_origins_need_prefixes() {
 }
 
 #[test]
+fn claims_of_two_issuers_share_no_counter() {
+    let apart = "claims: {user_prefix: 'b:', client_prefix: 'b:'}";
+    let shared = "claims: {user_prefix: 'b:', client_prefix: ''}";
+    let rows: [(&str, &str, &[&str]); 4] = [
+        (apart, "'claim:org'", &["limits.users.by: provider, client_prefix"]),
+        (apart, "'claim:org', provider", &[]),
+        (apart, "'claim:org', 'claim:iss'", &[]),
+        (shared, "'claim:org'", &[]),
+    ];
+    for (claims, by, expected) in rows {
+        let text = file(&jwt("a", ""), &jwt("b", claims), "{id: r, auth: either, limits: [users]}");
+        assert_issues(&errors_in(&text.replace("by: [user]", &format!("by: [{by}]"))), expected);
+    }
+}
+
+#[test]
 fn keys_share_no_limit_with_namesakes() {
     let rows: [(&str, &[&str]); 5] = [
         ("auth: either, limits: [clients]", &[CLIENT]),

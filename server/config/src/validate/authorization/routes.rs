@@ -152,9 +152,22 @@ fn refuse_empty_allow_from(field: &Field<'_>, route: &RawRoute) {
     }
 }
 
+/// Removing the last entry must not give a route all the requests that the list has kept from it.
+fn refuse_empty_condition<T>(field: &Field<'_>, list: &[T], all: &str) {
+    if list.is_empty() && field.is_written() {
+        field.reject_if_decoded(
+            format!("an empty `{}` would match all {all}", field.name()),
+            "to match all, remove the key; to match none, remove the route",
+        );
+    }
+}
+
 /// One set of conditions for each valid path.
 fn route_matches(field: &Field<'_>, route: &RawRoute) -> Vec<Match> {
     let raw = &route.matches;
+    refuse_empty_condition(&field.key("hosts"), &raw.hosts, "hosts");
+    refuse_empty_condition(&field.key("methods"), &raw.methods, "methods");
+    refuse_empty_condition(&field.key("client_ips"), &raw.client_ips, "addresses");
     let mut hosts = Vec::new();
     for (field, text) in field.key("hosts").items(&raw.hosts) {
         match HostPattern::parse(text) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
 use ipnet::IpNet;
-use tollgate_auth::{Cost, Policy, RouteAccess, RouteLimit, Rule};
+use tollgate_auth::{Cost, Policy, Requirement, RouteAccess, RouteLimit, Rule};
 
 use super::super::overlaps::protective_edits;
 use super::super::route_rollouts::RouteRollouts;
@@ -23,6 +23,8 @@ pub(super) struct GuardedRoute<'a> {
     pub(super) responds: bool,
     /// Whether an upstream gets its requests as they were sent.
     pub(super) forwards: bool,
+    /// Its `upstream.path`, which may be empty.
+    pub(super) rewrite: &'a str,
     /// The upstreams that it forwards to; `None` if the file does not tell.
     upstreams: Option<Vec<&'a str>>,
 }
@@ -61,6 +63,7 @@ impl<'a> GuardedRoute<'a> {
             denies,
             responds: raw.direct_response.is_some() || raw.redirect.is_some(),
             forwards: !denies && (raw.upstream.is_some() || !raw.has_action()),
+            rewrite: raw.upstream.as_ref().map_or("", |forward| &forward.path),
             upstreams: if denies || !raw.has_action() { None } else { Some(upstreams) },
         }
     }
@@ -88,7 +91,10 @@ impl Guard<'_> {
     /// Whether this guard is at least as strict as `other`.
     fn includes(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Auth(own), Self::Auth(other)) => own == other,
+            (
+                Self::Auth(RouteAccess::Required { requirement: own, .. }),
+                Self::Auth(RouteAccess::Required { requirement: other, .. }),
+            ) => implies(own, other),
             (Self::AllowFrom(own), Self::AllowFrom(other)) => {
                 own.iter().all(|network| other.iter().any(|it| it.contains(network)))
             }
@@ -165,6 +171,17 @@ fn guards<'a>(raw: &RawRoute, rule: &'a Rule) -> Vec<Guard<'a>> {
     guards.extend(rule.limits.iter().filter(|limit| !limit.is_shadow).map(Guard::Limit));
     guards.extend(protective_edits(raw).into_iter().map(|(key, hash)| Guard::Edit { key, hash }));
     guards
+}
+
+/// Whether each caller who meets `own` also meets `other`.
+fn implies(own: &Requirement, other: &Requirement) -> bool {
+    match (own, other) {
+        _ if own == other => true,
+        (Requirement::Any(each), _) => each.iter().all(|one| implies(one, other)),
+        (_, Requirement::Any(each)) => each.iter().any(|one| implies(own, one)),
+        (_, Requirement::Optional(inner, _)) => implies(own, inner),
+        _ => false,
+    }
 }
 
 fn costs_at_least(own: &Cost, other: &Cost) -> bool {

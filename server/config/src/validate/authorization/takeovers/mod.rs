@@ -1,13 +1,15 @@
 //! Refuses a file in which a route takes requests from a guarded one without its guards.
 //!
 //! A route may drop the guards of another only if the file says so: it is an exception within that
-//! route, or has a higher `priority`. `precedence` checks this for requests as they are sent, and
-//! `readings` for those that an upstream reads differently. Routes for different servers take
+//! route, or has a higher `priority`. `precedence` checks this for requests as they are sent,
+//! `readings` for those that an upstream reads differently, and `rewrites` for those that the edge
+//! gives another path. Routes for different servers take
 //! nothing from each other.
 
 mod guarded_route;
 mod precedence;
 mod readings;
+mod rewrites;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -76,6 +78,7 @@ pub(super) fn check(
         slash_tolerant,
         reported: BTreeSet::new(),
     };
+    let rewrites = all.prefix_rewrites();
     let mut included = BTreeSet::new();
     for entry in all.rivals.ranks() {
         let Some(route) = all.route(entry) else { continue };
@@ -83,6 +86,7 @@ pub(super) fn check(
         all.check_precedence(subject);
         if !route.guards.is_empty() {
             all.check_readings(subject);
+            all.check_rewrites(subject, &rewrites);
             included.extend(all.included_guard(subject));
         }
     }

@@ -74,7 +74,10 @@ impl<'a> Takeovers<'a> {
         if laxer.is_none() {
             return field.warn(message, format!("add `priority: {priority}` to it, or remove it"));
         }
-        let raise = self.raise(&[subject.entry], priority, winners);
+        let mut raise = self.raise(&[subject.entry], priority, winners);
+        if let Some(other) = others.iter().find(|it| !it.guards_beyond(subject.route).is_empty()) {
+            raise = format!("give it those of route `{}` too, and {raise}", other.id);
+        }
         let help = format!("to apply its guards, {raise}; otherwise remove it");
         self.reject_once(&field, message, help);
     }
@@ -114,12 +117,17 @@ impl<'a> Takeovers<'a> {
         let entries: Vec<_> = takers.iter().map(|it| it.entry).collect();
         let priority = self.rivals.matcher(subject.entry).priority.saturating_add(1);
         let mut request = format!("`{}`", first.request);
-        let keep = if first.relation == Relation::ClientsChoice {
+        if first.relation == Relation::ClientsChoice {
             request.push_str(" with a header, cookie or parameter that any client can send");
-            format!("give it to route `{}` too", taker.id)
-        } else {
-            self.raise(&[subject.entry], priority, &entries)
-        };
+        }
+        // A higher priority would take the requests of these routes without their own guards.
+        let mut others = entries.iter().filter_map(|entry| self.route(*entry));
+        let has_own_guards = others.any(|other| !other.guards_beyond(subject.route).is_empty());
+        let mut keep =
+            format!("give route `{}` the guards of route `{}`", taker.id, subject.route.id);
+        if first.relation != Relation::ClientsChoice && !has_own_guards {
+            keep = format!("{keep}, or {}", self.raise(&[subject.entry], priority, &entries));
+        }
         let message = describe(&request, taker, first.guard, subject.route);
         let waive = self.raise(&entries, priority, &[subject.entry]);
         let help = format!("to keep that guard, {keep}; if such requests need none, {waive}");

@@ -10,6 +10,7 @@ fn assert_errors(settings: &str, routes: &str, expected: &[&str]) {
     let mut text = format!(
         "authorization: {{{settings}}}
 providers: {{keys: {{api_key: {{}}}}}}
+requirements: {{optional: {{any: [keys], allow_missing: true}}}}
 limits: {{rate: {{by: [ip], rate: 1/s}}, slots: {{by: [ip], concurrent: 1}}}}
 upstreams:
   app: {{endpoints: ['127.0.0.1:1']}}
@@ -34,9 +35,48 @@ fn ordinary_layouts_need_no_lines() {
         "match: {path: /admin/*}, auth: keys, upstream: app | match: {hosts: [a.example]}, upstream: web",
         "match: {path: /api/*}, auth: keys, upstream: app | upstream: web",
         "match: {path: /orders, methods: [POST]}, auth: keys",
+        "match: {path: /api/*}, auth: optional | match: {hosts: [a.example]}, auth: keys",
         "match: {path: '/docs/:page'} | match: {path: '/:org/team'}, auth: keys",
     ] {
         assert_errors("", routes, &[]);
+    }
+}
+
+#[test]
+fn advice_drops_no_other_guard() {
+    let routes = "match: {path: /admin/*}, auth: keys | match: {methods: [POST]}, limits: [rate]";
+    assert_errors(
+        STATED,
+        routes,
+        &["routes[1].priority: `rate`, give route `a` the guards of route `b`; if"],
+    );
+    let repaired = routes.replace("auth: keys", "auth: keys, limits: [rate]");
+    assert_errors(STATED, &repaired, &[]);
+}
+
+#[test]
+fn rewrite_reaches_no_guarded_path() {
+    let admin = "match: {path: /admin/*}, auth: keys, upstream: app";
+    let strip = "match: {path: /v1/*}, upstream: {service: app, path: /*}";
+    let refused = ["routes[1].upstream.path: `auth`, `priority: 1` to route `b`"];
+    assert_errors(STATED, &format!("{admin} | {strip}"), &refused);
+    for routes in [
+        format!("{admin} | {strip}, priority: 1"),
+        format!("{admin} | {strip}, auth: keys"),
+        format!("{admin} | {strip} | match: {{path: /v1/admin/*}}, auth: deny"),
+        format!("{admin} | {}", strip.replace("service: app", "service: web")),
+        format!("{admin} | {}", strip.replace("path: /*", "path: /static/*")),
+        format!("auth: deny | {strip}"),
+    ] {
+        assert_errors(STATED, &routes, &[]);
+    }
+}
+
+#[test]
+fn empty_condition_widens_no_route() {
+    for key in ["client_ips", "methods", "hosts"] {
+        let routes = format!("auth: keys | match: {{path: /reports/*, {key}: []}}");
+        assert_errors(STATED, &routes, &[&format!("routes[1].match.{key}")]);
     }
 }
 
