@@ -4,3 +4,6 @@
 s/drain_notice:/shutdown_delay:/
 s/{decide:/{grpc:/
 s/ require:/ auth:/
+
+# 0.2.0: the upstreams read no suffixes, so `/plan.json` is not `/plan`.
+s/^authorization: {api_keys/authorization: {path_suffixes: false, api_keys/

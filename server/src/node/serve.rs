@@ -121,9 +121,7 @@ pub(super) async fn serve(
     };
     let listeners = Listeners::start(config, parts, &addresses, admin_socket)?;
     let Listeners { callers, operators, acceptors, api, renewals } = listeners;
-    let reloaded = acceptors.clone();
-    reload.on_listeners(move |listeners| reloaded.apply_access(listeners));
-    start.peer_certificate.into_iter().for_each(|it| api.listeners().set_peer_certificate(it));
+    follow_listeners(&mut reload, acceptors.clone(), &api, start.peer_certificate);
     let rollouts = load_rollouts(start.rollouts, &decider, &start.registry, &attached);
     let (rollouts, ..) = tokio::join!(rollouts, start.sources.first_fetch(), records.first_poll());
     let certificates = keep_certificate(start.certificate.1, start.inherited.is_some())?;
@@ -161,6 +159,19 @@ pub(super) async fn serve(
     }
     finish(shutdown, &mut signals, &sender, registry, costs, operators, telemetry).await?;
     Ok(shutdown.removed.watch().has_started())
+}
+
+/// Lets reloads change who may call, and shows the certificate of `cluster.tls` in the status.
+fn follow_listeners(
+    reload: &mut Reload,
+    acceptors: Acceptors,
+    api: &Api,
+    peer_certificate: Option<tls::CertStatus>,
+) {
+    reload.on_listeners(move |listeners| acceptors.apply_access(listeners));
+    if let Some(certificate) = peer_certificate {
+        api.listeners().set_peer_certificate(certificate);
+    }
 }
 
 /// Returns the leases, closes the admin listener, which outlasts the others' drain, and then telemetry.

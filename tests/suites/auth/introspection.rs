@@ -42,6 +42,7 @@ impl Fixture {
   keys: {{api_key: {{from: [{{header: authorization, scheme: Bearer}}]}}}}
 requirements: {{either: {{any: [idp, keys]}}}}
 limits: {{few: {{by: [user], limit: 2, window: 365d}}}}
+authorization: {{path_suffixes: false}}
 routes:
   - {{id: few, match: {{path: /few}}, auth: idp, limits: [few], upstream: api}}
   - {{id: write, match: {{path: /write}}, auth: idp, scopes: [write], upstream: api}}

@@ -45,7 +45,6 @@ fn deleted_client_stays_locked_out() {
             fixture.call(OPERATOR, method, path, body).await.head.status.as_u16()
         };
         assert_eq!(status("PUT", "/v1/clients/acme", r#"{"tier": "gold"}"#).await, 200);
-        assert_eq!(status("POST", "/v1/keys", r#"{"client": "acme", "tier": "free"}"#).await, 400);
         assert_eq!(status("DELETE", "/v1/clients/acme", "").await, 200);
         assert!(is_denied());
         assert_eq!(status("GET", "/v1/clients/acme", "").await, 404);

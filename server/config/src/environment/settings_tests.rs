@@ -22,7 +22,13 @@ fn empty_environment_gives_the_defaults() {
     let Settings { config, health, xds } = settings(&[]);
     assert_eq!(xds, None);
     let bare = Config::empty();
-    assert_eq!(config.listeners, bare.listeners);
+    // Unlike a file, the variables keep the addresses of envoyproxy/ratelimit.
+    let open = crate::Listeners {
+        decide: "[::]:8081".parse().ok(),
+        http: "[::]:8080".parse().ok(),
+        ..bare.listeners
+    };
+    assert_eq!(config.listeners, open);
     let logging = (config.telemetry.log_level, config.telemetry.log_format);
     assert_eq!(logging, (bare.telemetry.log_level, bare.telemetry.log_format));
     assert_eq!((config.responses.clone(), config.merge_domains), (bare.responses, false));

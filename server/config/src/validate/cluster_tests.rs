@@ -225,7 +225,7 @@ fn edge_skips_members_without_decide_listener() {
                        c: {address: 'c.internal:1'}";
         let text = format!(
             "cluster: {{members: {{{members}}}, secret: '${{file:secret}}'}}\n\
-             listeners: {{grpc: {{address: {decide}}}, edge: {{address: '127.0.0.1:1'}}}}"
+             listeners: {{grpc: {{address: {decide}, anonymous: false}}, edge: {{address: '127.0.0.1:1'}}}}"
         );
         read(&text).unwrap().authorization.table.decided_by.is_some()
     };

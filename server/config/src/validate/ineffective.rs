@@ -273,8 +273,15 @@ fn warn_of_revocations(root: &Field<'_>, raw: &RawConfig, inputs: &Inputs) {
                 excerpt(name)
             );
             let help = did_you_mean(name, names());
-            let help = help.unwrap_or_else(|| "write the JWT's `iss` claim exactly".to_owned());
-            field.key("issuer").warn(message, help);
+            let help = help.unwrap_or_else(|| {
+                "write the JWT's `iss` claim exactly, or remove the entry".to_owned()
+            });
+            // Without any issuer, no token passes that the entry could mean.
+            if issuers.is_empty() {
+                field.key("issuer").warn(message, help);
+            } else {
+                field.key("issuer").reject_if_decoded(message, help);
+            }
         }
         if revocation.issued_before > SECONDS_MAX {
             let message = format!(

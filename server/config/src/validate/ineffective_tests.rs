@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use crate::Config;
+use crate::validate::testing::{assert_issues, errors_in};
 
-const PROVIDER: &str = "providers: {p: {jwt: {issuer: 'https://idp.example/{tenantid}', tenants: [], audiences: [a]}}}\n";
+const PROVIDER: &str = "providers: {p: {jwt: {issuer: 'https://idp.example/{tenantid}', tenants: [acme], audiences: [a]}}}\n";
 
 fn warned(text: &str) -> Vec<String> {
     let config = Config::parse("t.yaml", &format!("{PROVIDER}{text}"), Path::new("")).unwrap();
@@ -12,12 +13,13 @@ fn warned(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn ineffective_revocation_gets_a_warning() {
+fn revocation_needs_a_known_issuer() {
     let text = "authorization: {revoked: [\
         {issuer: 'https://idp.example/acme', user: u, issued_before: 1790000000}, \
-        {issuer: 'https://idp.example/acme/', user: u, issued_before: 1790000000000}]}";
-    let expected = ["authorization.revoked[1].issuer", "authorization.revoked[1].issued_before"];
-    assert_eq!(warned(text), expected);
+        {issuer: 'https://idp.example/bolt', user: u, issued_before: 1790000000000}]}";
+    assert_eq!(warned(text), ["authorization.revoked[1].issued_before"]);
+    let misspelled = format!("{PROVIDER}{}", text.replace("bolt", "bolt/"));
+    assert_issues(&errors_in(&misspelled), &["authorization.revoked[1].issuer"]);
 }
 
 #[test]
@@ -106,7 +108,7 @@ fn unusable_endpoint_gets_a_warning() {
         );
         assert_eq!(warned(&text), ["upstreams.s.endpoints[0]"], "{endpoint}");
     }
-    assert_eq!(warned("agent: {nodes: [':81']}"), ["agent.nodes[0]"]);
+    assert_eq!(warned("agent: {nodes: [':81'], tls: {}}"), ["agent.nodes[0]"]);
 }
 
 #[test]

@@ -85,7 +85,9 @@ fn unusable_value_stops_only_the_edge() {
         let config = parse(&with_header(value), content).unwrap();
         let report = missing(&config, Component::Edge);
         assert!(report.contains("set.x-key: ") && report.contains(expected), "{report}");
-        assert_eq!(config.require(&[Component::Authorizer, Component::Agent]), Ok(()));
+        // No process starts with an empty file.
+        let others = config.require(&[Component::Authorizer, Component::Agent]);
+        assert_eq!(others.is_ok(), content != b" \n", "{value}");
     }
 }
 

@@ -28,7 +28,7 @@ fn lease_errors_name_position_and_cause() {
 
 #[test]
 fn only_agents_need_their_token() {
-    let config = read("agent: {nodes: ['a:1'], token: '${file:missing}'}").unwrap();
+    let config = read("agent: {nodes: ['http://a:1'], token: '${file:missing}'}").unwrap();
     assert!(config.agent.token.is_err());
 }
 

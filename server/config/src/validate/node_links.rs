@@ -64,7 +64,8 @@ mod tests {
     use crate::validate::testing::parse_in;
 
     const CLUSTER: &str = "cluster: {secret: '${file:secret}', members: \
-                           {a: {address: 'a:1'}, b: {address: 'b:1'}, c: {address: 'c:1'}}}";
+                           {a: {address: 'localhost:1'}, b: {address: 'localhost:2'}, \
+                           c: {address: 'localhost:3'}}}";
 
     /// Whether an agent and an edge with this node, and a token or none, call it by TLS.
     fn uses_tls(node: &str, has_token: bool, rest: &str) -> [Option<bool>; 2] {

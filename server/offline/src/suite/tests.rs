@@ -188,6 +188,7 @@ limits: {closed: {limit: 0, window: 1h}}
 routes:
   - id: api
     match: {path: /v1/*, methods: [GET, HEAD, POST]}
+    priority: 1
     auth: none
     cors: {origins: ['https://app.test']}
     response_headers: {set: {x-frame-options: DENY}}

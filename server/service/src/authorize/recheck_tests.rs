@@ -24,7 +24,7 @@ providers:
   mesh: {certificate: {user_prefix: '', trust: ['spiffe://prod/']}}
 limits: {lenient: {by: [ip], rate: 9/s, on_unavailable: allow}}
 routes:
-  - {id: feed, match: {path: /feed/*}, auth: corp, allow: \"request.headers['x-a'] == 'b'\"}
+  - {id: feed, match: {path: /feed/*}, auth: corp, allow: \"request.headers['x-a'] == ['b']\"}
   - {id: peer, match: {path: /peer}, auth: mesh}
   - {id: open, match: {path: /open}, auth: none}
   - {id: always, match: {path: /always}, auth: none, on_unavailable: allow}
@@ -109,15 +109,20 @@ impl Member {
 
 #[tokio::test]
 async fn only_withdrawing_reloads_end_streams() {
-    let policy = "request.headers['x-a'] == 'b'";
+    let policy = "request.headers['x-a'] == ['b']";
     for (target, old, new, expected) in [
         ("/feed/1", "id: feed", "id: news", ""),
         ("/feed/1", "corp", "staff", ""),
         ("/feed/1", policy, "'admin' in identity.roles && claims.sub == 'u'", ""),
-        ("/feed/1", policy, "request.headers['x-c'] == 'd'", ""),
+        ("/feed/1", policy, "request.headers['x-c'] == ['d']", ""),
         ("/feed/1", policy, "request.body['/model'] == 'small'", ""),
-        ("/feed/1", policy, "'root' in identity.roles && request.headers['x-c'] == 'd'", "policy"),
-        ("/feed/1", "== 'b'", "== 'c'", "policy"),
+        (
+            "/feed/1",
+            policy,
+            "'root' in identity.roles && request.headers['x-c'] == ['d']",
+            "policy",
+        ),
+        ("/feed/1", "== ['b']", "== ['c']", "policy"),
         ("/feed/1", "auth: corp", "auth: corp, scopes: [audit]", "scope"),
         ("/feed/1", "auth: corp", "auth: mesh", "no_credentials"),
         ("/feed/1", "/feed/*", "/news/*", "no_route"),

@@ -118,7 +118,7 @@ fn newest_access_rules_apply_too() {
         ("{id: r, auth: none}, {id: other, match: {path: /other}, auth: deny}", (200, "")),
     ] {
         let node = Node::new(OPEN);
-        node.load(&format!("routes: [{routes}]"));
+        node.load(&format!("authorization: {{path_suffixes: false}}\nroutes: [{routes}]"));
         assert_eq!(node.edge_check(OPEN), expected, "{routes}");
     }
 }

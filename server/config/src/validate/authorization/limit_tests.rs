@@ -183,7 +183,7 @@ fn body_behind_forward_auth_warns() {
     let warns = |text: &str| valid(text).warnings.iter().any(|it| it.path == "routes[0]");
     assert!(!warns(text));
     assert!(warns(&format!(
-        "{text}\nlisteners: {{http: {{forward_auth: {{proxies: [10.0.0.1]}}}}}}"
+        "{text}\nlisteners: {{http: {{forward_auth: {{proxies: [127.0.0.1]}}}}}}"
     )));
 }
 

@@ -69,8 +69,10 @@ impl<'a> Takeovers<'a> {
         subject: Subject<'a, '_>,
     ) -> Option<SampleRequest> {
         let sent = format!("{}{}", rewrite.from, path.strip_prefix(&rewrite.to)?);
-        // A denial of everything else names no path of an upstream.
-        if subject.route.denies && self.rivals.matcher(subject.entry).path.matches(&sent) {
+        // A denial of everything else, or of a part of this prefix, names no path of an upstream.
+        let is_around = self.rivals.matcher(subject.entry).path.matches(&sent);
+        let is_within = rewrite.from != "/" && path.starts_with(&rewrite.from);
+        if subject.route.denies && (is_around || is_within) {
             return None;
         }
         for method in self.shared_methods(rewrite.entry, subject.entry) {
