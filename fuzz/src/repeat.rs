@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use tollgate_core::descriptor::{Entry, HITS_MAX};
+use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::limit::{Bound, Domain};
 use tollgate_proto::rls::rate_limit_response::{Code, DescriptorStatus};
 use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
@@ -63,7 +64,9 @@ fn assert_well_formed(request: &RateLimitRequest, response: &RateLimitResponse) 
     for status in &response.statuses {
         assert!(is_valid(status.code), "{status:?}");
         let over = status.code == Code::OverLimit as i32;
-        assert!(!over || status.current_limit.is_some(), "over without a limit: {status:?}");
+        // Among named limits, a descriptor that matches none is denied too.
+        let has_cause = status.current_limit.is_some() || request.domain == NAMED_DOMAIN;
+        assert!(!over || has_cause, "over without a limit: {status:?}");
         let waits = status.duration_until_reset.as_ref();
         assert!(waits.is_none_or(|wait| wait.seconds >= 0 && wait.nanos == 0), "{status:?}");
     }
