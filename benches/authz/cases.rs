@@ -117,6 +117,7 @@ limits:
   all: {{rate: 4000000000/m, algorithm: fixed_window}}
 tiers:
   pro: {{plan: 900000000/s}}
+authorization: {{form_methods: false}}
 routes:
   - {{id: public, match: {{path: /public/*}}, auth: none}}
   - {{id: orders, match: {{path: /orders/*}}, auth: corp}}

@@ -54,7 +54,8 @@ impl AuthzFixture {
     /// Trusts this issuer. Nothing is fetched, so nothing runs on `runtime`.
     pub(crate) fn new(issuer: &Issuer, runtime: Handle) -> anyhow::Result<Self> {
         // Nothing polls the keys here, so they would become stale on a slow machine.
-        let sections = cases::sections(issuer)? + "authorization: {max_staleness: 0s}\n";
+        let sections = cases::sections(issuer)?
+            .replace("authorization: {", "authorization: {max_staleness: 0s, ");
         let config = Config::parse("bench", &sections, Path::new(""))?;
         let secret = KeySecret::new([9; 16]);
         let bounds = store::ShardBounds { keys_max: 1 << 16, bytes_max: 1 << 26 };

@@ -19,7 +19,7 @@ use crate::open_request::{KeptHeaders, OpenRequest, ResponseKind};
 use crate::response::ResponseBody;
 use crate::route_table::RouteTable;
 use crate::routing::RoutedRequest;
-use crate::watch::{RequestDetails, Watch, WatchedRequest};
+use crate::watch::{RequestDetails, RequestLine, Watch, WatchedRequest};
 
 /// The pause between rechecks, and the least age of a request that is checked. Several fit into
 /// 30 s, because one may go to a failing node.
@@ -93,7 +93,14 @@ impl<S: Deref<Target = RouteTable>> Exchange<'_, S> {
             fails_open: ctx.route.fails_open,
             details: has_details.then(|| copy_details(kept, ctx, headers, body)),
         };
-        self.watch.start(request, ctx);
+        let line = RequestLine {
+            method: ctx.method.as_str(),
+            host: ctx.host,
+            path: &ctx.path.path,
+            query: ctx.path.query,
+            route: &ctx.route.id,
+        };
+        self.watch.start(request, &line);
     }
 }
 

@@ -17,7 +17,6 @@ use tollgate_runtime::connections::Connection;
 use crate::access_record::AccessRecord;
 use crate::cut_off;
 use crate::open_request::{OpenRequest, RequestCopy, ResponseKind};
-use crate::routing::RoutedRequest;
 
 /// The most memory that an idle watch keeps for the next request's line.
 const LINE_BYTES_KEPT: usize = 512;
@@ -31,6 +30,15 @@ pub(crate) struct WatchedRequest {
     pub(crate) fails_open: bool,
     /// Present if the request has any of them.
     pub(crate) details: Option<Box<RequestDetails>>,
+}
+
+/// The parts of a request that a watch copies.
+pub(crate) struct RequestLine<'a> {
+    pub(crate) method: &'a str,
+    pub(crate) host: &'a str,
+    pub(crate) path: &'a str,
+    pub(crate) query: Option<&'a str>,
+    pub(crate) route: &'a str,
 }
 
 /// The parts that few requests need for a recheck.
@@ -75,23 +83,23 @@ pub(crate) struct WatchList(RefCell<Vec<Weak<Watch>>>);
 
 impl Watch {
     #[inline]
-    pub(crate) fn start(&self, request: WatchedRequest, ctx: &RoutedRequest<'_>) {
+    pub(crate) fn start(&self, request: WatchedRequest, parts: &RequestLine<'_>) {
         self.is_lasting.set(false);
         self.response.set(ResponseKind::Finite);
         self.request.replace(Some(request));
         let mut line = self.line.borrow_mut();
         line.clear();
-        line.push_str(ctx.method.as_str());
+        line.push_str(parts.method);
         line.push(' ');
-        line.push_str(ctx.host);
+        line.push_str(parts.host);
         line.push(' ');
-        line.push_str(&ctx.path.path);
-        if let Some(query) = ctx.path.query {
+        line.push_str(parts.path);
+        if let Some(query) = parts.query {
             line.push('?');
             line.push_str(query);
         }
         line.push(' ');
-        line.push_str(&ctx.route.id);
+        line.push_str(parts.route);
     }
 
     /// Notes that only this task serves the request from now on.
