@@ -64,6 +64,7 @@ mod redirect_loop;
 mod request_context;
 mod request_trace;
 mod response;
+mod response_kind;
 mod reverse_rewrite;
 mod rewrite;
 mod route_action;

@@ -5,18 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use http::header::CONTENT_TYPE;
-use http::{HeaderMap, HeaderValue, Response};
-use http_body::Body as _;
+use http::HeaderMap;
 use tokio_util::task::TaskTracker;
 
 use crate::body_reader::BodyReading;
 use crate::cut_off;
 use crate::decide::{Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange};
-use crate::meter::Meter;
-use crate::open_request::{KeptHeaders, OpenRequest, ResponseKind};
-use crate::response::ResponseBody;
+use crate::open_request::{KeptHeaders, OpenRequest};
 use crate::route_table::RouteTable;
 use crate::routing::RoutedRequest;
 use crate::watch::{RequestDetails, RequestLine, Watch, WatchedRequest};
@@ -118,16 +114,4 @@ fn copy_details(
         header_names: kept.list.clone(),
         body: entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
     })
-}
-
-#[inline]
-pub(crate) fn response_kind(
-    response: &Response<ResponseBody>,
-    meter: Option<&Meter>,
-) -> ResponseKind {
-    if response.body().size_hint().exact().is_some() || meter.is_some_and(Meter::has_estimates) {
-        return ResponseKind::Finite;
-    }
-    let content_type = response.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-    ResponseKind::of_unsized(content_type.unwrap_or_default())
 }
