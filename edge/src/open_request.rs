@@ -73,7 +73,7 @@ pub enum ResponseKind {
     /// It has not begun, has a known length, or is an answer whose usage is charged.
     #[default]
     Finite,
-    /// Its length is unknown.
+    /// A response of unknown length.
     Unsized,
     /// A WebSocket, or a stream of events or messages.
     Stream,

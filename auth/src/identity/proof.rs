@@ -81,7 +81,7 @@ struct EncodedCredential<'a> {
     attributes: Option<Attributes<'a>>,
 }
 
-/// What scopes and policies read of a credential.
+/// The attributes of a credential that scope checks and policies read.
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
 struct Attributes<'a> {
@@ -102,9 +102,9 @@ struct Attributes<'a> {
 /// A proof that a standalone edge or an agent has sent back.
 #[derive(Debug)]
 pub struct DecodedProof {
-    /// It authenticates nobody.
+    /// The identity to recheck, which must not be used to authenticate a request.
     pub identity: Identity,
-    /// Whether it has all that a route's rules read. A node of 0.1.4 encodes less.
+    /// Whether the identity has all that a route's rules read. A node of 0.1.4 encodes less.
     pub is_complete: bool,
 }
 

@@ -17,7 +17,7 @@ const EVENT: &str = "secevent+jwt";
 /// Claims that state a token's kind: Keycloak's, Amazon Cognito's and Simple JWT's.
 const KIND_CLAIMS: [&str; 3] = ["typ", "token_use", "token_type"];
 
-/// Their values, each with the kind that it marks.
+/// The values of [`KIND_CLAIMS`], each with the token kind that it marks.
 const MARKS: [(&str, &str); 6] = [
     ("id", ID),
     ("id_token", ID),

@@ -39,9 +39,9 @@ pub(super) enum ReloadOutcome {
 pub struct Process {
     /// The process's components, which determine the settings that it needs.
     pub components: &'static [Component],
-    /// Its role.
+    /// The process's role.
     pub role: Role,
-    /// Its name in the cluster, if given.
+    /// The process's member name in the cluster, if given.
     pub member: Option<String>,
     /// The warnings about its listeners and environment.
     pub warnings: Vec<String>,

@@ -50,7 +50,7 @@ impl Listeners {
                 "for real clients, replace the demo with the file that `tollgate init` writes"
             }
         };
-        let decide = self.decide.filter(|_| self.decide_socket.is_none());
+        let decide = if self.decide_socket.is_some() { None } else { self.decide };
         let all = [
             ("grpc", decide, &self.decide_tls, &self.decide_allow_from),
             ("http", self.http, &self.http_tls, &self.http_allow_from),

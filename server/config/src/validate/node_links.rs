@@ -18,7 +18,7 @@ pub(super) fn secret_tls(field: &Field<'_>, cluster: &Cluster) -> Option<Upstrea
     Some(UpstreamTls { config: tls.client, name: Some(tls.name), fingerprint: hasher.finish() })
 }
 
-/// What a process has to show to its nodes.
+/// The credentials that an edge or an agent can present to its nodes.
 pub(super) struct Credentials<'a> {
     /// The result of [`secret_tls`], if the file has a cluster.
     pub(super) secret_tls: Option<&'a UpstreamTls>,

@@ -169,7 +169,7 @@ impl ResolvesServerCert for Keys {
     }
 }
 
-/// What one secret yields.
+/// The server name, certificate and private key derived from one cluster secret.
 #[derive(Debug)]
 struct Key {
     name: String,

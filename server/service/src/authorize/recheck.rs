@@ -138,7 +138,10 @@ impl Admitted<'_> {
 
     /// The reason to end the request that needs no record.
     pub fn expiry(&self, now: Wall) -> Option<ErrorCode> {
-        let identity = self.identity.filter(|_| self.closes_on_expiry)?;
+        if !self.closes_on_expiry {
+            return None;
+        }
+        let identity = self.identity?;
         if identity.has_expired_token(now) {
             Some(JwtError::Expired.error_code())
         } else if identity.has_expired_certificate(self.certificate_expiry, now) {
