@@ -43,9 +43,15 @@ fn needs_current_records(active: &ActiveConfig, verdict: &AuthVerdict<'_>) -> bo
     if !allowed.identity().is_anonymous {
         return !active.authorization.authorizer.accepts_stale_revocations(allowed.identity());
     }
-    let named = active.named_rules().map_or(&[][..], |rules| rules.nodes());
-    let used = named.iter().filter(|node| verdict.limits.iter().any(|it| it.has_name(&node.value)));
-    let choices = Vec::from_iter(used.flat_map(|node| &node.limits).map(|it| it.on_unavailable));
-    let passes = |choice: &_| matches!(choice, OnUnavailable::Allow | OnUnavailable::Local);
-    !is_open(allowed) && (choices.is_empty() || !choices.iter().all(passes))
+    if is_open(allowed) {
+        return false;
+    }
+    verdict.limits.is_empty() || !verdict.limits.iter().all(|it| passes_in_outage(active, &it.name))
+}
+
+/// Whether the named limit has `on_unavailable: allow` or `local`.
+fn passes_in_outage(active: &ActiveConfig, name: &str) -> bool {
+    let Some(node) = active.named_rules().and_then(|rules| rules.named(name)) else { return false };
+    let Some(limit) = node.limits.first() else { return false };
+    matches!(limit.on_unavailable, OnUnavailable::Allow | OnUnavailable::Local)
 }
