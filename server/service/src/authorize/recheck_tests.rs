@@ -124,14 +124,14 @@ async fn only_withdrawing_reloads_end_streams() {
         ),
         ("/feed/1", "== ['b']", "== ['c']", "policy"),
         ("/feed/1", "auth: corp", "auth: corp, scopes: [audit]", "scope"),
-        ("/feed/1", "auth: corp", "auth: mesh", "no_credentials"),
+        ("/feed/1", "auth: corp", "auth: mesh", "nothing_shown"),
         ("/feed/1", "/feed/*", "/news/*", "no_route"),
         ("/feed/1", "/open}, auth: none", "/feed/1}, auth: deny", "route"),
         ("/feed/1", "[api]", "[other]", "removed_provider"),
         ("/feed/1", "DIR/one", "DIR/two", "removed_provider"),
         ("/peer", "mesh", "peers", ""),
         ("/peer", "//prod/", "//test/", "removed_provider"),
-        ("/open", "/open}, auth: none", "/open}, auth: corp", "no_credentials"),
+        ("/open", "/open}, auth: none", "/open}, auth: corp", "nothing_shown"),
     ] {
         let member = Member::new();
         let reason = member.end_of_stream(target, || member.load(&FILE.replace(old, new))).await;

@@ -27,7 +27,7 @@ const CLIENT: &str = "providers.b.jwt: client_prefix";
 #[test]
 fn names_of_two_origins_need_prefixes() {
     let [a, b] = ["a", "b"].map(|host| jwt(host, ""));
-    let apart = "{id: r, match: {path: /r/*}, auth: a}, {id: s, auth: b}";
+    let apart = "{id: r, match: {path: /r/*}, auth: a}, {id: s, match: {path: /s/*}, auth: b}";
     let sessions = "{http: {url: 'http://z/', from: [{cookie: s}], claims: {user: [id]}}}";
     let suffix = "{certificate: {trust: ['*.a.example'], user: suffix}}";
     let rows: [(&str, &str, &str, &[&str]); 10] = [
