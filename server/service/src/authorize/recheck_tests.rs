@@ -19,6 +19,7 @@ use crate::authorize::{SharedAuthState, copied_request, copy_request, testing};
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 const FILE: &str = "
+authorization: {path_suffixes: false}
 providers:
   corp: {jwt: {issuer: idp, audiences: [api], algorithms: [HS256], keys: {secret: '${file:DIR/one}'}}}
   mesh: {certificate: {user_prefix: '', trust: ['spiffe://prod/']}}

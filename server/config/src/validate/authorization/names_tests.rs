@@ -11,6 +11,7 @@ fn file(a: &str, b: &str, routes: &str) -> String {
     format!(
         "providers: {{a: {a}, b: {b}}}
 requirements: {{either: {{any: [a, b]}}, both: {{all: [a, b]}}}}
+authorization: {{form_methods: false}}
 limits:
   users: {{by: [user], rate: 1/s}}
   clients: {{by: [client], rate: 1/s}}
