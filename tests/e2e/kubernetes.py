@@ -161,7 +161,7 @@ def use_tls(image: str) -> None:
 
 def use_single_node_and_agent(image: str) -> None:
     with namespace("tollgate-e2e-single") as release:
-        values = f"mode=single,agent.namespaces={{{release.namespace}}}"
+        values = f"mode=single,tls.plaintext=true,agent.namespaces={{{release.namespace}}}"
         values += ",config.agent.http.address=127.0.0.1:8082"
         file = f"-f{HERE}/load-values.yaml"
         notes = release.helm("install", file, "--set", values, *image_values(image))

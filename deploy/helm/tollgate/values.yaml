@@ -43,6 +43,9 @@ tls:
   # Likewise for members, if they should need a certificate besides the cluster's secret, which
   # encrypts their traffic anyway. The certificate must name every pod, from RELEASE-0.
   peerSecretName: ""
+  # Lets agents, and edges without the cluster's secret, call the nodes unencrypted. They need either
+  # this or `secretName`.
+  plaintext: false
 
 persistence:
   # Without volumes, deleting a majority of the pods loses all counters and API keys.

@@ -30,8 +30,9 @@ const CONFIG: &str = r#"{
 const VARIANTS: [&str; 9] = [
     "replicas=3",
     "replicas=5,edge.enabled=true,edge.autoscaling.enabled=true,edge.service.type=LoadBalancer,\
-     agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api",
-    "mode=single,edge.enabled=true,persistence.storageClass=fast,agent.namespaces={a}",
+     agent.namespaces={a,b},metrics.dashboards.enabled=true,commonLabels.team=api,tls.plaintext=true",
+    "mode=single,edge.enabled=true,persistence.storageClass=fast,agent.namespaces={a},\
+     tls.plaintext=true",
     "tls.secretName=a,tls.peerSecretName=b,edge.enabled=true,edge.tlsSecretName=c,\
      edge.tokenSecretName=d,secret.existingSecret=e,agent.namespaces={a}",
     "spread=preferred,persistence.enabled=false,secret.pepper=false,networkPolicy.enabled=false,\
@@ -42,9 +43,9 @@ const VARIANTS: [&str; 9] = [
     "secret.clusterKeys={next.secret,cluster.secret},edge.enabled=true,tls.peerSecretName=b,\
      config.cluster.tls.plaintext=send",
     "config.listeners.grpc.anonymous=false,config.listeners.http.anonymous=false,\
-     config.limits.plan.metered=true,edge.enabled=true,agent.namespaces={a}",
+     config.limits.plan.metered=true,edge.enabled=true,agent.namespaces={a},tls.plaintext=true",
     "config.include={team.yaml},files.team\\.yaml=limits:\n  team:\n    by: []\n    rate: 1/s,\
-     config.route_defaults.limits={team},edge.enabled=true,agent.namespaces={a}",
+     config.route_defaults.limits={team},edge.enabled=true,agent.namespaces={a},tls.secretName=a",
 ];
 
 /// Replaces the network for the script of `helm test`, which runs each call under `timeout`.
@@ -318,6 +319,9 @@ fn ineffective_values_are_rejected() -> anyhow::Result<()> {
         ("config.limits.plan.metered=true", "grpc.anonymous"),
         ("config.include={a},files.a=limits:\n  b:\n    metered: true", "limit `b`"),
         ("networkPolicy.enabled=false", "grpc.anonymous"),
+        ("agent.namespaces={a}", "tls.plaintext"),
+        ("mode=single,edge.enabled=true", "tls.plaintext"),
+        ("edge.enabled=true,edge.tokenSecretName=a", "tls.plaintext"),
         ("files.routes/a=b", "no directories"),
         ("replicaCount=5", "replicaCount"),
         ("edge.enable=true", "enable"),

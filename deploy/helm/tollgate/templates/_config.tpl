@@ -22,6 +22,10 @@
 {{- fail "the edges of a single node with `anonymous: false` need `edge.tokenSecretName`; install without edges first, and create their token" -}}
 {{- end -}}
 {{- end -}}
+{{- $edgesLackSecret := and .Values.edge.enabled (or .Values.edge.tokenSecretName (eq .Values.mode "single")) -}}
+{{- if and (or .Values.agent.namespaces $edgesLackSecret) (not .Values.tls.secretName) (not .Values.tls.plaintext) -}}
+{{- fail "agents, and edges without the cluster's secret, would send tokens and your clients' credentials to the nodes unencrypted; to encrypt them, set `tls.secretName`; if the network does that, as a service mesh does, set `tls.plaintext: true`" -}}
+{{- end -}}
 {{- if and (not .Values.edge.enabled) (dig "listeners" "edge" nil .Values.config) -}}
 {{- fail "`config.listeners.edge` needs `edge.enabled: true`" -}}
 {{- end -}}
@@ -121,7 +125,7 @@ with a `shutdown_delay` of {{ $delay }} and a `drain_timeout` of {{ $drain }}, K
 {{/* The gRPC addresses of the nodes' own Services, as a YAML list. */}}
 {{- define "tollgate.nodeAddresses" -}}
 {{- range until (int (include "tollgate.replicas" .)) }}
-- {{ if not $.Values.tls.secretName }}http://{{ end }}{{ include "tollgate.fullname" $ }}-{{ . }}.{{ $.Release.Namespace }}.svc:8081
+- {{ if and $.Values.tls.plaintext (not $.Values.tls.secretName) }}http://{{ end }}{{ include "tollgate.fullname" $ }}-{{ . }}.{{ $.Release.Namespace }}.svc:8081
 {{- end }}
 {{- end -}}
 
