@@ -8,7 +8,6 @@ use tollgate_edge::{OpenRequest, RECHECK_INTERVAL};
 use tollgate_nodes::{Attempt, CallRules, Outcome, Repeat};
 use tollgate_proto::edge::{self as wire, RecheckRequest, RecheckResponse};
 use tollgate_service::authorize::{Admitted, parse_withdrawal};
-use tonic::Code;
 
 use super::local_decider::{admitted, rechecked_request};
 use super::node_access::NodeAccess;
@@ -86,13 +85,9 @@ async fn call(access: &NodeAccess, batch: &[wire::OpenRequest]) -> Option<Rechec
     match access.nodes.call(rules, send, judge).await {
         Ok(reply) => Some(reply.response).filter(is_complete),
         // This is no outage: the edge would never learn of a withdrawal again.
-        Err(error)
-            if matches!(error.status().code(), Code::PermissionDenied | Code::Unauthenticated) =>
-        {
-            Some(RecheckResponse {
-                reasons: vec![reasons::PROXY_REFUSED.name().into(); batch.len()],
-            })
-        }
+        Err(error) if error.is_refusal() => Some(RecheckResponse {
+            reasons: vec![reasons::PROXY_REFUSED.name().into(); batch.len()],
+        }),
         Err(error) => {
             log!(
                 events::RECHECK_FAILED,

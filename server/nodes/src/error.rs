@@ -39,9 +39,12 @@ impl NodeError {
         cause::<tonic::ConnectError>(self.status()).is_some()
     }
 
-    /// Whether a node runs, but does not admit this process. That is no outage, so nothing may fail
-    /// open.
+    /// Whether a node runs, but accepts neither this process's token nor its handshake. That is no
+    /// outage, so nothing may fail open.
     pub fn is_refusal(&self) -> bool {
+        if let Self::Rejected(status) = self {
+            return matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied);
+        }
         let Some(error) = cause::<io::Error>(self.status()) else { return false };
         error.get_ref().is_some_and(|inner| inner.is::<HandshakeRefused>())
     }

@@ -21,7 +21,7 @@ declare_errors! {
         /// or `counter_store.max_size`; for calendar, credit and metered limits,
         /// `counter_store.max_durable_counters`.
         LEDGER_FULL = 503 "ledger_full",
-        /// The agent cannot connect to any node. Check `agent.nodes` and `agent.token`.
+        /// The agent cannot connect to any node. Check `agent.nodes`.
         NO_NODE = 503 "no_leader",
         /// The cluster has no reachable leader. Check `tollgate cluster status`.
         NO_LEADER = 503 "no_leader",

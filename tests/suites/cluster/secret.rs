@@ -4,11 +4,14 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tollgate_listen::tls::TLS_HANDSHAKE;
+use tollgate_tests::agent::Agent;
 use tollgate_tests::cluster::{Cluster, NAMES, Node, SECRET};
 use tollgate_tests::raw_grpc::{RawGrpc, framed};
+use tollgate_tests::rls::{self, SHOULD_RATE_LIMIT};
 use tollgate_tests::wait::{self, Probe};
 use tonic::Code;
 use tonic::metadata::BinaryMetadataValue;
@@ -16,6 +19,7 @@ use tonic::metadata::BinaryMetadataValue;
 use super::feature_levels::{NEW, wait_level};
 use super::tls::peer_address;
 use super::{LIMITS, SECTIONS};
+use crate::client::lease_fixture::open_cluster;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -78,5 +82,23 @@ async fn old_handshake_ends_with_the_upgrade() -> anyhow::Result<()> {
         })
         .await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn agent_with_a_wrong_secret_denies() -> anyhow::Result<()> {
+    let (cluster, nodes) = open_cluster("").await?;
+    fs::write(cluster.dir().join("wrong-secret"), "w".repeat(32))?;
+    let sections = "limits: {open: {by: [user], rate: 9/s, on_unavailable: allow}}
+cluster:
+  secret: '${file:wrong-secret}'
+  data_dir: unused
+  members: {a: {address: '127.0.0.1:1'}, b: {address: '127.0.0.1:2'}, c: {address: '127.0.0.1:3'}}
+";
+    let agent = Agent::start(cluster.dir(), "agent", &nodes, "", sections).await?;
+    let mut grpc = RawGrpc::connect(agent.address("decide")?).await?;
+    let message = rls::request("tollgate", &[("limit", "open"), ("user", "ann")]).encode_to_vec();
+    let response = grpc.call(SHOULD_RATE_LIMIT, &message).await?;
+    ensure!(response.is_undecided_denial(), "{response:?}");
     Ok(())
 }

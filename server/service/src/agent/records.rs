@@ -45,6 +45,8 @@ pub struct RecordFollower {
     registry: Arc<Registry>,
     block_file: BlockFile,
     failures: u32,
+    /// What the log has advised since the last successful poll.
+    logged_advice: Vec<&'static str>,
 }
 
 impl RecordFollower {
@@ -56,7 +58,7 @@ impl RecordFollower {
     ) -> Self {
         let path = block_file.filter(|_| decider.nodes().is_some());
         let block_file = BlockFile::load(path, registry.blocks());
-        Self { decider, registry, block_file, failures: 0 }
+        Self { decider, registry, block_file, failures: 0, logged_advice: Vec::new() }
     }
 
     /// Polls before the first request. Routes need the blocks, so it tries several nodes for them.
@@ -83,12 +85,12 @@ impl RecordFollower {
             result = self.refresh(nodes, &node).await;
         }
         metrics::set_agent_connected(result.is_ok());
-        nodes.note_poll(&result);
         let Err(error) = result else {
             self.registry.set_fenced(false);
             node.health().set_failing(false);
             if std::mem::take(&mut self.failures) >= FAILURES_LOGGED {
                 nodes.set_problem(None);
+                self.logged_advice.clear();
                 log!(events::AGENT_CONNECTED, "the agent reconnected to a node");
             }
             return;
@@ -102,25 +104,31 @@ impl RecordFollower {
         }
         nodes.leave(&node);
         self.failures = self.failures.saturating_add(1);
-        if self.failures == FAILURES_LOGGED {
-            let advice = match status.code() {
-                Code::Unauthenticated | Code::PermissionDenied => {
-                    "set `agent.token` to a token with the permission `agent`"
-                }
-                _ if is_fenced => "requests on routes are rejected meanwhile",
-                Code::Unimplemented => Node::TOO_OLD,
-                _ => "limits follow `on_unavailable` once the agent's leases expire",
-            };
-            nodes.set_problem(Some(format!(
-                "the agent cannot connect to any node ({}); {advice}",
-                status.message()
-            )));
-            log!(
-                events::AGENT_DISCONNECTED,
-                error = status.message(),
-                "the agent cannot connect to any node; {advice}"
-            );
+        if self.failures < FAILURES_LOGGED {
+            return;
         }
+        let advice = match status.code() {
+            Code::Unauthenticated | Code::PermissionDenied => {
+                "set `agent.token` to a token with the permission `agent`"
+            }
+            _ if error.is_refusal() => "requests that need a node are denied meanwhile",
+            _ if is_fenced => "requests on routes are rejected meanwhile",
+            Code::Unimplemented => Node::TOO_OLD,
+            _ => "limits follow `on_unavailable` once the agent's leases expire",
+        };
+        // The cause can change, as when nodes that were down come back and refuse the token.
+        let cause = status.message();
+        nodes
+            .set_problem(Some(format!("the agent cannot connect to any node ({cause}); {advice}")));
+        if self.logged_advice.contains(&advice) {
+            return;
+        }
+        self.logged_advice.push(advice);
+        log!(
+            events::AGENT_DISCONNECTED,
+            error = cause,
+            "the agent cannot connect to any node; {advice}"
+        );
     }
 
     /// Polls, and passes the uses of API keys on, for as long as it is awaited.

@@ -127,7 +127,10 @@ impl<'a> RequestLimits<'a> {
             (None, _) => self.charge(limits, limits.limits, result).await,
             (Some(it), _) => out_of_line(|| self.charge_previous(it, limits, result)).await,
         }
-        if matches!(result.denied, Some(LimitDenial::Unavailable(_))) && allowed.fails_open() {
+        if let Some(LimitDenial::Unavailable(error)) = result.denied
+            && error != DecideError::AgentRefused
+            && allowed.fails_open()
+        {
             *result = LimitResult { is_degraded: true, ..LimitResult::default() };
         }
         if let Some(place) = result.place.take() {

@@ -179,12 +179,6 @@ impl RateLimit {
         if error.is_denial() {
             return Ok(self.deny(error.error_code(), &error));
         }
-        let is_refused = self.decider.nodes().is_some_and(|nodes| nodes.is_refused());
-        if is_refused && matches!(error, CallError::Unavailable(_)) {
-            let error = "the nodes refuse the agent's token; set `agent.token` to a token with the \
-                         permission `agent`";
-            return Ok(self.deny(reasons::PROXY_REFUSED, &error));
-        }
         Err(error.into())
     }
 

@@ -1,7 +1,7 @@
 //! An agent's calls to its nodes. It prefers the node that answers its polls, or a counter's leader.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -83,12 +83,7 @@ impl NodeClient {
         let credentials = token.iter().map(|token| (AUTHORIZATION, token.clone())).collect();
         let client = Self {
             service: Arc::clone(&agent.nodes),
-            sender: Arc::new(DecisionSender {
-                nodes,
-                credentials,
-                tasks: TaskTracker::new(),
-                is_refused: AtomicBool::new(false),
-            }),
+            sender: Arc::new(DecisionSender { nodes, credentials, tasks: TaskTracker::new() }),
             token,
             staleness_max: agent.staleness_max,
             seed,
@@ -148,19 +143,6 @@ impl NodeClient {
 
     pub(crate) fn set_problem(&self, problem: Option<String>) {
         *self.problem.lock() = problem;
-    }
-
-    /// Whether the nodes refuse the agent's token, which is no outage.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.sender.is_refused.load(Ordering::Relaxed)
-    }
-
-    /// Learns from a poll whether the nodes accept the agent's token.
-    pub(crate) fn note_poll(&self, result: &Result<(), NodeError>) {
-        match result {
-            Ok(()) => self.sender.is_refused.store(false, Ordering::Relaxed),
-            Err(error) => self.sender.note_failure(error),
-        }
     }
 
     /// How long a call may wait for a node.

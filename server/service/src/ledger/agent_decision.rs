@@ -1,7 +1,6 @@
 //! One decision of an agent at its nodes: its ID, and the holds that nobody else would cancel.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http::HeaderMap;
@@ -9,11 +8,11 @@ use tokio::sync::oneshot;
 use tokio_util::task::TaskTracker;
 use tollgate_core::command::{DecisionTag, HoldAction, HoldUpdate, UpdateResult};
 use tollgate_core::key::ReservationId;
-use tollgate_nodes::{Attempt, CallRules, NodeError, Nodes, Outcome};
+use tollgate_nodes::{Attempt, CallRules, Nodes, Outcome};
 use tollgate_proto::agent::{DecideRequest, DecideResponse};
 
 use super::DecideError;
-use super::agent_errors::{is_token_refused, node_error, transport_error};
+use super::agent_errors::{node_error, transport_error};
 use crate::finish_on_drop::FinishOnDrop;
 
 /// The pauses before the cancellations of an admission, which may still be on its way.
@@ -32,18 +31,9 @@ pub(super) struct DecisionSender {
     pub(super) nodes: Arc<Nodes>,
     pub(super) credentials: HeaderMap,
     pub(super) tasks: TaskTracker,
-    /// Whether a node has refused the credentials since the last successful poll.
-    pub(super) is_refused: AtomicBool,
 }
 
 impl DecisionSender {
-    /// Remembers a failure that is a refusal of the credentials.
-    pub(super) fn note_failure(&self, error: &NodeError) {
-        if is_token_refused(error) {
-            self.is_refused.store(true, Ordering::Relaxed);
-        }
-    }
-
     /// Has a node decide, under the tag of the agent's caller or else under a new one.
     pub(super) async fn decide(
         self: &Arc<Self>,
@@ -109,10 +99,8 @@ impl DecisionSender {
             "" => Outcome::Denied,
             reason => Outcome::of_failure(reason).unwrap_or(Outcome::Tentative),
         };
-        let reply = self.nodes.call(rules, send, judge).await.map_err(|error| {
-            self.note_failure(&error);
-            transport_error(&error)
-        })?;
+        let reply = self.nodes.call(rules, send, judge).await;
+        let reply = reply.map_err(|error| transport_error(&error))?;
         if reply.response.error.is_empty() {
             return Ok(reply.response);
         }

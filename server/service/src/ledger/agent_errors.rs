@@ -10,22 +10,20 @@ use super::DecideError;
 
 /// Why a call got no response from a node's decider.
 pub(crate) fn transport_error(error: &NodeError) -> DecideError {
+    if error.is_refusal() {
+        return DecideError::AgentRefused;
+    }
     let code = match error {
         NodeError::Unprocessed(_) => return DecideError::NoNode,
         NodeError::Lost(_) => return DecideError::TimedOut,
         NodeError::Rejected(status) => status.code(),
     };
     match code {
-        Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented => DecideError::NoNode,
+        Code::Unimplemented => DecideError::NoNode,
         // Never `on_unavailable`: a caller could bring it about.
         Code::InvalidArgument | Code::OutOfRange => DecideError::Internal,
         _ => DecideError::TimedOut,
     }
-}
-
-/// Whether a node does not accept the agent's token.
-pub(super) fn is_token_refused(error: &NodeError) -> bool {
-    matches!(error.status().code(), Code::Unauthenticated | Code::PermissionDenied)
 }
 
 /// The error in a node's response.

@@ -45,6 +45,12 @@ pub enum DecideError {
     /// The agent reaches no node that serves it.
     #[error("the agent cannot connect to any node")]
     NoNode,
+    /// The nodes run, but do not admit the agent. That is no outage, so nothing fails open.
+    #[error(
+        "the nodes refuse the agent; set `agent.token` to a token with the permission `agent`, or \
+         give the agent their `cluster.secret`"
+    )]
+    AgentRefused,
     /// The deadline passed before the call was sent to the cluster.
     #[error("the deadline expired before the request was sent to the cluster")]
     NotSent,
@@ -155,6 +161,7 @@ impl DecideError {
             Self::NoLeader | Self::Unreadable(_) => codes::NO_LEADER,
             // Clients know that its name, `no_leader`, is an outage.
             Self::NoNode => codes::NO_NODE,
+            Self::AgentRefused => tollgate_auth::reasons::PROXY_REFUSED,
             Self::NotSent => codes::NOT_SENT,
             Self::Removed => codes::REMOVED,
             Self::TimedOut => codes::TIMED_OUT,
