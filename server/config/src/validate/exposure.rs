@@ -225,7 +225,7 @@ impl<'a> DecisionListener<'a> {
     }
 }
 
-fn has_edge_address(raw: &RawConfig) -> bool {
+pub(super) fn has_edge_address(raw: &RawConfig) -> bool {
     let address = &raw.listeners.edge.address;
     !address.is_empty() && address != OFF
 }

@@ -18,7 +18,7 @@ use super::body_readers::{body_keys, body_reader};
 use super::ineffective::drop_identity_edits;
 use super::loops::warn_of_redirects;
 use super::rollouts::rollouts;
-use super::route_warnings::proxy_networks;
+use super::route_warnings::{proxy_networks, warn_of_edge_only_edits};
 use super::upstreams::{Services, services};
 use super::{Field, Inputs};
 use crate::Rollout;
@@ -100,6 +100,7 @@ pub(super) fn validate(
         ..RouteTable::default()
     };
     warn_of_redirects(&section, raw, &route_table);
+    warn_of_edge_only_edits(&section, raw, &route_table);
     (route_table, rollouts.plans.into())
 }
 

@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use ipnet::IpNet;
 use serde_json::Value;
 use tollgate_core::lenient_name::fold_case;
-use tollgate_edge::Route;
+use tollgate_edge::{EdgeRules, Route, RouteTable};
 
 use super::Field;
+use super::exposure::has_edge_address;
 use super::listeners::networks;
-use crate::raw::{RawBodyEdits, RawNonJson, RawRoute};
+use crate::raw::{RawBodyEdits, RawConfig, RawNonJson, RawRoute};
 use crate::report::excerpt;
 
 pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route) {
@@ -41,6 +42,25 @@ pub(super) fn warn_about_route(field: &Field<'_>, raw: &RawRoute, route: &Route)
             if let Some((message, help)) = header_warning(&lower_name, &value, raw, route) {
                 section.key(key).key(name).warn(message, help);
             }
+        }
+    }
+}
+
+/// Warns of edits that deny all requests of a route, where the file shows that another proxy gets
+/// them. It is no error, because a standalone edge can serve the same routes.
+pub(super) fn warn_of_edge_only_edits(section: &Field<'_>, raw: &RawConfig, table: &RouteTable) {
+    if has_edge_address(raw) {
+        return;
+    }
+    let has_proxies = !raw.listeners.http.forward_auth.proxies.is_empty();
+    let rules = EdgeRules::by_route(table);
+    for (index, route) in raw.routes.iter().enumerate() {
+        let Some(key) = rules.get(&*route.id).and_then(|it| it.edge_only_key) else { continue };
+        if has_proxies || route.upstream.is_none() {
+            section.index(index).warn(
+                format!("behind another proxy, `{key}` denies every request of this route"),
+                "only Tollgate's edge can make that edit; make it in your proxy, and remove the key",
+            );
         }
     }
 }

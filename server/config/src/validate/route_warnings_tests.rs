@@ -19,6 +19,23 @@ routes: [{{id: r, match: {{path: '/:id'}}, auth: none, upstream: {{service: a}},
 }
 
 #[test]
+fn edit_that_denies_behind_a_proxy_warns() {
+    let edge = "edge: {address: '127.0.0.1:8000'}";
+    let proxy = "http: {forward_auth: {proxies: [127.0.0.1]}}";
+    for (listener, action, count) in
+        [(proxy, "upstream: a", 1), ("", "", 1), ("", "upstream: a", 0), (edge, "upstream: a", 0)]
+    {
+        let found = warnings(&format!(
+            "listeners: {{{listener}}}
+upstreams: {{a: {{endpoints: ['127.0.0.1:1']}}}}
+routes: [{{id: r, auth: none, response_headers: {{remove: [server]}}, {action}}}]"
+        ));
+        let denials = found.iter().filter(|it| it.message.contains("denies every request"));
+        assert_eq!(denials.count(), count, "{listener} {action}: {found:?}");
+    }
+}
+
+#[test]
 fn open_origin_with_credentials_warns() {
     let found = |origin: &str, credentials: bool| {
         route_warnings(&format!("cors: {{origins: ['{origin}'], credentials: {credentials}}}"))

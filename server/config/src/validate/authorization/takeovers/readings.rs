@@ -15,8 +15,9 @@ const FORM_METHODS: [&str; 4] = ["DELETE", "PUT", "PATCH", "GET"];
 const FORMATS: [&str; 3] = ["json", "xml", "csv"];
 
 const FORM_HELP: &str = "if an upstream may take the method from that field, as Rails and Laravel \
-                         do, add `form_methods: true` to `authorization`; if none does, add \
-                         `form_methods: false`";
+                         do, add `form_methods: true` to `authorization`, which denies such forms \
+                         behind a proxy that does not send Tollgate their bodies; if none does, \
+                         add `form_methods: false`";
 
 /// A request that loses a guard, with the route that it gets.
 struct Evasion<'a> {
