@@ -67,7 +67,7 @@ impl Handle<op::ListClients> for ClientHandler<'_> {
 impl Handle<op::ShowClient> for ClientHandler<'_> {
     async fn handle(self, op: op::ShowClient, _: &Call) -> ApiResult<ClientRow> {
         let name = &op.name;
-        let (client, _) = self.registry.get_client(name).ok_or_else(|| unknown(name))?;
+        let (client, _) = self.registry.get_client(name).ok_or_else(|| self.unknown(name))?;
         let row = |TrailEntry { at, who, action, detail }| TrailRow {
             at: rfc3339(at),
             who,
@@ -112,7 +112,7 @@ impl Handle<op::ChangeClient> for ClientHandler<'_> {
         let name = &op.name;
         let active = self.decider.snapshot();
         let update = |before: Option<&Client>, _: &mut Vec<String>| {
-            apply(&op.body, before.ok_or_else(|| unknown(name))?.clone(), &active).map(Some)
+            apply(&op.body, before.ok_or_else(|| self.unknown(name))?.clone(), &active).map(Some)
         };
         self.edit(call, op.dry_run, name, update).await
     }
@@ -122,7 +122,7 @@ impl Handle<op::DeleteClient> for ClientHandler<'_> {
     async fn handle(self, op: op::DeleteClient, call: &Call) -> ApiResult<ClientChanged> {
         let name = &op.name;
         let delete = |before: Option<&Client>, _: &mut Vec<String>| {
-            before.map(|_| None).ok_or_else(|| unknown(name))
+            before.map(|_| None).ok_or_else(|| self.unknown(name))
         };
         self.edit(call, op.dry_run, name, delete).await
     }
@@ -217,6 +217,16 @@ impl ClientHandler<'_> {
         Err(KeyError::Busy.into())
     }
 
+    fn unknown(&self, name: &str) -> ApiError {
+        let state = if self.registry.is_deleted_client(name) {
+            "was deleted, so its requests are denied; add it again"
+        } else {
+            "has no record; add one"
+        };
+        let message = format!("client `{}` {state} with `tollgate clients create`", excerpt(name));
+        ApiError::new(codes::NO_CLIENT, message)
+    }
+
     fn row(&self, client: &Client) -> ClientRow {
         ClientRow {
             name: client.name.to_string(),
@@ -232,12 +242,6 @@ impl ClientHandler<'_> {
             warnings: warnings::client(&self.decider.active(), client),
         }
     }
-}
-
-fn unknown(name: &str) -> ApiError {
-    let message =
-        format!("client `{}` has no record; add one with `tollgate clients create`", excerpt(name));
-    ApiError::new(codes::NO_CLIENT, message)
 }
 
 const fn status(client: &Client) -> &'static str {

@@ -12,7 +12,7 @@ use tollgate_admin_api::keys::ROTATION_OVERLAP_MAX;
 use tollgate_admin_api::op::{self, CreateKeyRequest};
 use tollgate_admin_api::role::Role;
 use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys, SecretRow};
-use tollgate_auth::{ApiKey, QuotaOverride};
+use tollgate_auth::{ApiKey, Provider, QuotaOverride};
 use tollgate_config::{KeyQuotaText, excerpt};
 use tollgate_core::time::Wall;
 use tollgate_registry::access::Actor;
@@ -253,7 +253,26 @@ impl KeyHandler<'_> {
                 excerpt(&spec.client)
             )));
         }
+        self.check_providers(&spec.client)?;
         self.check_tier(&spec.client, spec.tier.as_deref())
+    }
+
+    /// Refuses a key whose requests its client's record would deny.
+    fn check_providers(&self, client: &str) -> ApiResult<()> {
+        let Some((record, _)) = self.registry.get_client(client) else { return Ok(()) };
+        let active = self.decider.active();
+        let mut all = active.authorization.authorizer.providers().iter();
+        let is_for_keys = |provider: &&Provider| provider.api_keys().is_some();
+        let Some(first) = all.clone().find(is_for_keys) else { return Ok(()) };
+        if all.any(|provider| is_for_keys(&provider) && record.accepts(&provider.name)) {
+            return Ok(());
+        }
+        Err(ApiError::conflict(format!(
+            "the record of client `{}` accepts no API keys; first add `{}` to its providers with \
+             `tollgate clients set`",
+            excerpt(client),
+            first.name
+        )))
     }
 
     /// Refuses a tier that would have no effect on a key of this client.

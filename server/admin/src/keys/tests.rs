@@ -1,10 +1,11 @@
 //! Tests the warnings and refusals when API keys are created, updated or imported.
 
-use tollgate_auth::{ClientStore as _, KeyStatus};
+use tollgate_auth::{Client, ClientStore as _, KeyStatus};
 use tollgate_proto::v1::{
     ApiKey, ListApiKeysResponse, ListUnusedApiKeysRequest, SetApiKeyNetworksRequest,
     UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
 };
+use tollgate_registry::TrailEntry;
 use tollgate_registry::access::Caller;
 use tollgate_service::authorize::{SharedAuthState, testing};
 
@@ -55,6 +56,24 @@ fn deleted_client_stays_locked_out() {
     });
     assert!(!is_denied());
     assert_eq!(fixture.registry.get_key(&id).unwrap().status, KeyStatus::Revoked);
+}
+
+#[test]
+fn key_needs_a_record_that_accepts_keys() {
+    let fixture = Fixture::new();
+    run(async {
+        let record =
+            Client { name: "web".into(), providers: vec!["corp".into()], ..Client::default() };
+        let entry = TrailEntry {
+            at: record.created,
+            who: String::new(),
+            action: String::new(),
+            detail: String::new(),
+        };
+        assert_eq!(fixture.registry.put_client(&record, 0, &entry).await, Ok(true));
+        let response = fixture.call(OPERATOR, "POST", "/v1/keys", r#"{"client": "web"}"#).await;
+        assert_eq!(response.head.status.as_u16(), 409);
+    });
 }
 
 #[test]
