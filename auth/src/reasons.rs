@@ -123,8 +123,7 @@ declare_errors! {
         /// and `tollgate blocks delete` ends it.
         BLOCKED = 403 "blocked",
         /// The client's record does not list the provider of this credential. Add it with
-        /// `tollgate clients set NAME --provider`. A client without a record accepts only its API
-        /// keys, if it has any, unless the provider sets `client_prefix`.
+        /// `tollgate clients set NAME --provider`.
         CLIENT_PROVIDER = 403 "client_provider",
         /// The client is suspended. `tollgate clients resume` ends that.
         CLIENT_SUSPENDED = 403 "client_suspended",
@@ -202,8 +201,8 @@ declare_errors! {
         NO_NODE = 503 "no_node",
         /// Calls in flight have exhausted `bounds.max_in_flight_size`.
         NO_ROOM = 503 "no_room",
-        /// The listener has `anonymous: false`, and does not accept the credential of the proxy or
-        /// standalone edge. `tollgate status` on the node has the cause.
+        /// The node does not accept the credential of the proxy, standalone edge or agent.
+        /// `tollgate status` on the node has the cause.
         PROXY_REFUSED = 503 "proxy_refused",
         /// The standalone edge runs a version before 0.1.4. `tollgate status` on the node names it.
         /// Upgrade the edge.

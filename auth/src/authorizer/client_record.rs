@@ -1,10 +1,9 @@
-//! Applies a client's record to an authenticated identity, and keeps other providers' namesakes
-//! from passing for the client.
+//! Applies a client's record to an authenticated identity.
 
 use std::sync::Arc;
 
-use super::{AuthVerdict, Authorizer, HttpProvider, Provider, ProviderKind};
-use crate::{Denial, Identity, NamePart, Proof, reasons};
+use super::{AuthVerdict, Authorizer};
+use crate::{Denial, Identity, Proof, reasons};
 
 impl Authorizer {
     /// Sets whether identities get the labels of their clients.
@@ -38,13 +37,6 @@ impl Authorizer {
         let record =
             identity.client.as_deref().and_then(|name| self.clients.as_ref()?.client(name));
         let Some(record) = record else {
-            if newer.has_namesakes
-                && !matches!(identity.proof, Proof::Key(_))
-                && newer.poses_as_key_client(&identity)
-            {
-                verdict.identity = Some(identity);
-                return Err(Denial::new(reasons::CLIENT_PROVIDER));
-            }
             return Ok(Arc::clone(verdict.identity.insert(self.rename_tier(identity))));
         };
         let is_known = !is_assumed || self.provider(&identity.provider).is_some();
@@ -65,15 +57,6 @@ impl Authorizer {
         Ok(Arc::clone(identity))
     }
 
-    /// Whether another credential names a client that has API keys. Such a client is protected
-    /// without a record, as it is by a record's default `providers`.
-    fn poses_as_key_client(&self, identity: &Identity) -> bool {
-        let Some(client) = identity.client.as_deref() else { return false };
-        let mut naming = identity.parts().filter(|part| part.client == identity.client);
-        naming.all(|part| self.provider(&part.provider).is_some_and(Provider::has_bare_clients))
-            && self.clients.as_ref().is_some_and(|clients| clients.has_keys(client))
-    }
-
     /// Policies, upstreams and logs see a tier's current name.
     #[inline]
     fn rename_tier(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
@@ -85,26 +68,6 @@ impl Authorizer {
             Arc::make_mut(&mut identity).tier = Some(Box::from(&**current));
         }
         identity
-    }
-}
-
-impl Provider {
-    /// Whether a third party names its clients, and the file neither gives those names a prefix nor
-    /// shares them.
-    pub(super) fn has_bare_clients(&self) -> bool {
-        let mapping = match &self.kind {
-            ProviderKind::ApiKey { .. } => return false,
-            ProviderKind::Certificate { certificates, .. } => {
-                let settings = certificates.settings();
-                return settings.client == NamePart::Rest && !settings.client_prefix.is_set();
-            }
-            ProviderKind::Token { verifier, .. } => &verifier.settings().mapping,
-            ProviderKind::Introspection { introspector, .. }
-            | ProviderKind::Http(HttpProvider { introspector, .. }) => {
-                &introspector.settings().claims.mapping
-            }
-        };
-        !mapping.client_prefix.is_set()
     }
 }
 

@@ -80,8 +80,6 @@ pub struct Authorizer {
     renames: Arc<Renames>,
     /// Whether there is an `http` provider.
     has_services: bool,
-    /// Whether a credential can name a client of API keys by accident.
-    has_namesakes: bool,
     /// Where API keys are removed on every route.
     key_places: KeyPlaces,
     /// Whether an expression reads `identity.labels`.
@@ -130,8 +128,6 @@ impl Authorizer {
         Self {
             table,
             has_services: providers.iter().any(|it| matches!(it.kind, ProviderKind::Http(_))),
-            has_namesakes: providers.iter().any(|it| it.api_keys().is_some())
-                && providers.iter().any(Provider::has_bare_clients),
             key_places: KeyPlaces::new(&providers),
             providers,
             carriers,

@@ -36,9 +36,6 @@ pub struct Client {
 pub trait ClientStore: Send + Sync {
     /// The record of this name.
     fn client(&self, name: &str) -> Option<Arc<Client>>;
-
-    /// Whether any API key, in any status, belongs to the client of this name.
-    fn has_keys(&self, name: &str) -> bool;
 }
 
 impl Client {

@@ -232,18 +232,21 @@ fn jwt_provider(name: &str, claims: Option<Node>) -> Node {
     Node::map([("jwt", Some(jwt))])
 }
 
-/// Gives the users and clients of JWTs a prefix, if another scheme names users too.
+/// Gives the clients of JWTs a prefix if there is another scheme, and their users if that names
+/// users too.
 fn separate_names(schemes: &mut Schemes) {
-    if schemes.values().filter(|scheme| !scheme.is_key).count() < 2 {
+    if schemes.len() < 2 {
         return;
     }
+    let shares_users = schemes.values().filter(|scheme| !scheme.is_key).count() > 1;
     for Scheme { provider, suggestion, .. } in schemes.values_mut() {
         if let Some(suggestion) = suggestion
             && suggestion.settings.get("jwt").is_some()
         {
             // Names have at most as many bytes as prefixes.
             let prefix = Node::text(&format!("{provider:.63}:"));
-            let claims = ["user_prefix", "client_prefix"].map(|key| (key, Some(prefix.clone())));
+            let user_prefix = shares_users.then(|| prefix.clone());
+            let claims = [("user_prefix", user_prefix), ("client_prefix", Some(prefix))];
             suggestion.settings = jwt_provider(provider, Some(Node::map(claims)));
             suggestion.comment =
                 "set both variables; providers of one issuer need the same prefixes";

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use prost::Message as _;
-use tollgate_admin_api::keys::FIELD_BYTES_MAX;
 use tollgate_auth::{Aliases, Client, ClientStore};
 use tollgate_core::time::Wall;
 use tollgate_proto::records as message;
@@ -16,7 +15,7 @@ use crate::access::Actor;
 use crate::audit::Action;
 use crate::codec::{from_seconds, seconds};
 use crate::keys::ATTEMPTS;
-use crate::tables::{CLIENTS, KEY_OWNER_PREFIX, TRAILS};
+use crate::tables::{CLIENTS, TRAILS};
 
 /// The longest name of a client that has a record.
 pub const CLIENT_BYTES_MAX: usize = 128;
@@ -183,16 +182,5 @@ impl ClientStore for Registry {
             self.client_cache.remember(name, || Some(record.clone()));
             self.client_cache.read(name, &record)
         })
-    }
-
-    fn has_keys(&self, name: &str) -> bool {
-        let Some(cache) = &self.record_cache else { return self.index.has_keys(name.as_bytes()) };
-        // No key has a client with a longer name.
-        if name.len() > FIELD_BYTES_MAX {
-            return false;
-        }
-        let mut key = [KEY_OWNER_PREFIX; 1 + FIELD_BYTES_MAX];
-        key[1..=name.len()].copy_from_slice(name.as_bytes());
-        cache.find(&key[..=name.len()]).is_some()
     }
 }

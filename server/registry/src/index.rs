@@ -15,7 +15,6 @@ use tollgate_raft::machine::ApplyWatcher;
 use tollgate_raft::meta::{Record, RecordWrite, Records};
 
 use crate::blocks::{Block, BlockId, BlockTable};
-use crate::key_owners::KeyOwners;
 use crate::revocations::is_scoped;
 use crate::tables::{BLOCKS, CLIENTS, is_of_key_uses};
 
@@ -40,7 +39,6 @@ pub(super) struct Index {
 struct Table {
     records: DashMap<ByKey, ()>,
     counts: [AtomicUsize; 256],
-    key_owners: KeyOwners,
 }
 
 /// A record that hashes and compares as its key, so the map holds no second copy of the key.
@@ -70,11 +68,6 @@ impl Index {
     /// The record of this key.
     pub(super) fn find(&self, key: &[u8]) -> Option<Record> {
         self.table.load().find(key)
-    }
-
-    /// Whether the client of this name has an API key.
-    pub(super) fn has_keys(&self, client: &[u8]) -> bool {
-        self.table.load().key_owners.contains(client)
     }
 
     /// How many records have this prefix.
@@ -119,11 +112,7 @@ impl Table {
         // Shards fill unevenly.
         let records =
             DashMap::with_capacity_and_shard_amount(records.saturating_mul(21) / 20, SHARDS);
-        Self {
-            records,
-            counts: [const { AtomicUsize::new(0) }; _],
-            key_owners: KeyOwners::default(),
-        }
+        Self { records, counts: [const { AtomicUsize::new(0) }; _] }
     }
 
     fn find(&self, key: &[u8]) -> Option<Record> {
@@ -137,13 +126,9 @@ impl Table {
     /// Replaces in place, so readers never find the record missing.
     fn put(&self, record: Record) {
         let count = self.count_of(record.key());
-        self.key_owners.add(&record);
         match self.records.entry(ByKey(record)) {
             // Replaces the stored key, which is the record, under the shard's lock.
-            Entry::Occupied(entry) => {
-                let (ByKey(replaced), ()) = entry.replace_entry(());
-                self.key_owners.remove(&replaced);
-            }
+            Entry::Occupied(entry) => drop(entry.replace_entry(())),
             Entry::Vacant(entry) => {
                 entry.insert(());
                 count.fetch_add(1, Ordering::Relaxed);
@@ -152,8 +137,7 @@ impl Table {
     }
 
     fn remove(&self, key: &[u8]) {
-        if let Some((ByKey(removed), ())) = self.records.remove(key) {
-            self.key_owners.remove(&removed);
+        if self.records.remove(key).is_some() {
             self.count_of(key).fetch_sub(1, Ordering::Relaxed);
         }
     }

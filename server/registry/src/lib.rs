@@ -24,7 +24,6 @@ pub mod events;
 mod idempotent_issue;
 mod index;
 mod key_error;
-mod key_owners;
 mod key_spec;
 mod key_store;
 mod key_uses;

@@ -14,7 +14,7 @@ use tollgate_proto::agent::{self, KnownRecord, ReadRecordsRequest, ReadRecordsRe
 use tollgate_raft::meta::Record;
 
 use super::Registry;
-use crate::tables::{CLIENTS, IMPORTED_KEYS, KEY_OWNER_PREFIX, Kind, REVOCATIONS, Readers};
+use crate::tables::{CLIENTS, IMPORTED_KEYS, Kind, REVOCATIONS, Readers};
 
 /// Cached records, absent ones included: about 5 MiB.
 const RECORDS_MAX: usize = 16_384;
@@ -138,13 +138,7 @@ impl Registry {
             false => Duration::ZERO,
         };
         let records = self.records();
-        let revision = self.index.revision_of(&records);
         let read = |known: &KnownRecord| {
-            if let Some(client) = known.key.strip_prefix(&[KEY_OWNER_PREFIX]) {
-                // The revision 0 stands for an absent record.
-                let revision = self.index.has_keys(client).into();
-                return agent::Record { revision, value: Vec::new() };
-            }
             let is_shared = Kind::of(&known.key).is_some_and(|it| it.readers == Readers::Agents);
             let Some(record) = records.get(&known.key).filter(|_| is_shared) else {
                 return agent::Record::default();
@@ -155,7 +149,7 @@ impl Registry {
         let has = |prefix| records.with_prefix(&[prefix]).next().is_some();
         Some(ReadRecordsResponse {
             records: request.records.iter().map(read).collect(),
-            revision,
+            revision: self.index.revision_of(&records),
             age: tollgate_core::time::saturating_nanos(age),
             has_imported_keys: has(IMPORTED_KEYS.prefix),
             has_revocations: has(REVOCATIONS.prefix),

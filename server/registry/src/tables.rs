@@ -22,7 +22,7 @@ macro_rules! declare_tables {
 
         // A prefix that is used twice does not compile.
         #[deny(unreachable_patterns)]
-        const _: () = match 0 { $($prefix => {})+ KEY_OWNER_PREFIX => {} _ => {} };
+        const _: () = match 0 { $($prefix => {})+ _ => {} };
     };
 }
 
@@ -57,10 +57,6 @@ declare_tables! {
     /// The audit trails of clients, by the clients' names.
     pub(crate) TRAILS: message::Trail = b't', Nodes, codec::lenient();
 }
-
-/// Under this prefix and a client's name, an agent asks whether the client has API keys. Nodes
-/// answer from their index, and no table may take the prefix.
-pub(crate) const KEY_OWNER_PREFIX: u8 = b'o';
 
 /// The part of a table's declaration that applies to undecoded records.
 pub(crate) struct Kind {

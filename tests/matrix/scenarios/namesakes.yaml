@@ -2,7 +2,7 @@
 needs: routes
 config:
   providers:
-    bare: {jwt: {}}
+    bare: {jwt: {claims: {client_prefix: "bare:"}}}
     tenanted:
       jwt:
         issuer: "https://tenants.example/{tenantid}"
@@ -22,10 +22,10 @@ steps:
   - {request: /by-key, key: first, times: 2, expect: {status: 200}}
   - {request: /by-key, key: second, expect: {status: 200, left: {namesakes: 4}}}
   - {request: /by-token, jwt: {sub: "client:namesake"}, expect: {status: 200, left: {namesakes: 4}}}
-  # A client with keys accepts no token, until a record lists its provider.
-  - {request: /by-token, jwt: {sub: nina, azp: namesake}, expect: {status: 403, reason: client_provider}}
-  - {change: clients create namesake --provider keys --provider bare}
-  - {request: /by-token, jwt: {sub: nina, azp: namesake}, expect: {status: 200, left: {namesakes: 3}}}
+  # The key of a namesake neither locks the tokens out, nor shares its client with them.
+  - request: /by-token
+    jwt: {sub: nina, azp: namesake}
+    expect: {status: 200, left: {namesakes: 3}, upstream: {x-client-id: "bare:namesake"}}
   # Each tenant has its own users, whom no other issuer can name.
   - request: /by-tenant
     each: [a, b]

@@ -2,7 +2,7 @@
 needs: routes
 config:
   providers:
-    sessions: {http: {from: [{cookie: sid}], claims: {user: [id, "header:x-user"], tier: plan, user_prefix: ""}}}
+    sessions: {http: {from: [{cookie: sid}], claims: {user: [id, "header:x-user"], tier: plan, user_prefix: "", client_prefix: ""}}}
   limits:
     of-sessions: {by: [user], limit: 1, window: 365d}
   tiers:

@@ -55,7 +55,8 @@ impl Gateways {
             "upstreams: {{shop: {{endpoints: ['{upstream}']}}}}
 providers:
   keys: {{api_key: {{}}}}
-  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}}}}}}
+  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}},
+    claims: {{client_prefix: ''}}}}}}
 {sections}"
         );
         let node = Tollgate::builder().file("keys.json", &issuer.keys()?.to_string());

@@ -66,8 +66,8 @@ impl Fixture {
         );
         let sections = format!(
             "providers:
-  corp: {{jwt: {{{jwt}}}}}
-  kept: {{jwt: {{{jwt}, forward: true}}}}
+  corp: {{jwt: {{{jwt}, claims: {{client_prefix: ''}}}}}}
+  kept: {{jwt: {{{jwt}, claims: {{client_prefix: ''}}, forward: true}}}}
   keys: {{api_key: {{}}}}
   tokens: {{api_key: {{from: [{{header: x-auth-token}}]}}}}
   kept_tokens: {{api_key: {{from: [{{header: x-auth-token}}], forward: true}}}}

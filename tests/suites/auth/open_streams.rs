@@ -58,7 +58,8 @@ impl Fixture {
         let sections = format!(
             "providers:
   keys: {{api_key: {{}}}}
-  users: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], leeway: 0s, keys: {{file: keys.json}}}}}}
+  users: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], leeway: 0s, keys: {{file: keys.json}},
+    claims: {{client_prefix: ''}}}}}}
 requirements: {{both: {{all: [users, keys]}}}}
 limits:
   plan: {{by: [client], limit: 4, window: 365d}}

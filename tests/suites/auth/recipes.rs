@@ -59,7 +59,8 @@ impl Fixture {
             "upstreams: {{shop: {{endpoints: ['{}']}}}}
 providers:
   keys: {{api_key: {{}}}}
-  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}}}}}}
+  corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], keys: {{file: keys.json}},
+    claims: {{client_prefix: ''}}}}}}
 {FIRST_ROUTES}",
             upstream.address()
         );

@@ -44,7 +44,8 @@ fn routes(issuer: &Issuer) -> anyhow::Result<String> {
         "{LIMITS}tiers: {{pro: {{plan: 300/365d}}}}
 providers:
   keys: {{api_key: {{from: [{{header: x-api-key}}]}}}}
-  users: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{inline: {keys}}}}}}}
+  users: {{jwt: {{issuer: \"{ISSUER}\", audiences: [{AUDIENCE}], keys: {{inline: {keys}}},
+    claims: {{client_prefix: ''}}}}}}
 routes:
   - {{id: orders, match: {{path: /orders}}, auth: keys, limits: [plan]}}
   - {{id: free, match: {{path: /free}}, auth: keys}}
@@ -224,9 +225,11 @@ async fn refused_agent_logs_the_remedy() -> anyhow::Result<()> {
     let status = agent.run_json(&["status"])?;
     ensure!(status["troubles"][0].to_string().contains("agent.token"), "{status}");
     let client = builder(&[agent.address("decide")?]).attempts_max(1).build()?;
-    ensure!(client.check(&Check::limit("open").value("user", "alice")).await?.allowed());
-    let result = client.check(&Check::limit("few").value("user", "alice")).await;
-    ensure!(result.as_ref().is_err_and(|it| it.executed() == Executed::No), "{result:?}");
+    // A refusal is no outage, so the limit that fails open stays closed too.
+    for limit in ["open", "few"] {
+        let result = client.check(&Check::limit(limit).value("user", "alice")).await;
+        ensure!(result.as_ref().is_err_and(|it| it.executed() == Executed::No), "{result:?}");
+    }
     Ok(())
 }
 

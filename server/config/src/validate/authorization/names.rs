@@ -223,10 +223,7 @@ impl<'a> Namespace<'a> {
             let mut suppliers = Vec::new();
             self.add_suppliers(requirement, &mut suppliers);
             for index in suppliers {
-                // A client with API keys rejects its namesakes, which is enough where no earlier
-                // counter or credits depend on the choice.
-                let is_key = matches!(self.providers[index].kind, ProviderSettings::ApiKey { .. });
-                let stands_in = self.may_stand_in[index] && !is_key;
+                let stands_in = self.may_stand_in[index];
                 for limit in &rule.limits {
                     if limit.is_keyed_by(&own) || stands_in && limit.is_keyed_by(&other) {
                         let apart = limit.is_keyed_by(&LimitAttribute::Provider).then_some(index);
@@ -236,7 +233,7 @@ impl<'a> Namespace<'a> {
                             .insert(index);
                     }
                 }
-                if !is_key && !rule.edge_guards.responds && !rule.shows_quotas {
+                if !rule.edge_guards.responds && !rule.shows_quotas {
                     meetings.entry(Meeting::Upstreams).or_default().insert(index);
                 }
             }

@@ -65,12 +65,12 @@ fn claims_of_two_issuers_share_no_counter() {
 }
 
 #[test]
-fn keys_share_no_limit_with_namesakes() {
+fn keys_meet_no_namesakes() {
     let rows: [(&str, &[&str]); 5] = [
-        ("auth: either, limits: [clients]", &[CLIENT]),
-        ("auth: either, limits: [users]", &[]),
-        ("auth: either, limits: [apart]", &[]),
-        ("auth: either", &[]),
+        ("auth: either", &[CLIENT]),
+        ("auth: either, limits: [clients], direct_response: {body: ok}", &[CLIENT]),
+        ("auth: either, limits: [users], direct_response: {body: ok}", &[]),
+        ("auth: either, limits: [apart], direct_response: {body: ok}", &[]),
         ("auth: both, limits: [clients]", &[]),
     ];
     for (route, expected) in rows {
@@ -112,7 +112,7 @@ fn introspection_must_tell_refresh_tokens_apart() {
         let client = "client: {id: a, secret: '${env:PATH}'}";
         let b =
             format!("{{introspection: {{issuer: 'https://b', {client}, clients: [c], {more}}}}}");
-        assert_issues(&errors_in(&file(KEYS, &b, FORWARDED)), expected);
+        assert_issues(&errors_in(&file(KEYS, &b, "{id: r, auth: b}")), expected);
     }
 }
 
