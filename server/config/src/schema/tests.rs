@@ -148,8 +148,9 @@ fn example_lists_every_property_with_default() {
     }
     // The default depends on `replicas`, so it applies after parsing.
     defaults["cluster"]["groups"] = crate::cluster::GROUPS_DEFAULT.into();
-    // An empty list is an error, so the example spells out what the default allows.
+    // An empty guard is an error, so the example spells out what the default allows.
     defaults["route_defaults"]["allow_from"] = serde_json::json!(["0.0.0.0/0", "::/0"]);
+    defaults["route_defaults"]["allow"] = "true".into();
     assert_eq!(example, defaults);
 }
 

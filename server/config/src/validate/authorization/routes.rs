@@ -57,6 +57,7 @@ pub(super) fn validate(
     let (mut routes, mut ids) = (Vec::new(), BTreeSet::new());
     let rollouts = RouteRollouts::new(raw);
     let defaults = root.key("route_defaults");
+    refuse_empty_policy(&defaults.key("allow"), &raw.route_defaults.allow);
     for (index, route) in raw.routes.iter().enumerate() {
         let field = section.index(index);
         if check_name(&field.key("id"), &route.id) && !ids.insert(&route.id) {
@@ -84,6 +85,7 @@ pub(super) fn validate(
         ];
         let shadow = expressions.policy(&field.key("shadow_allow"), &route.shadow_allow);
         let first = version_policies(&field, &rollouts, route, expressions);
+        refuse_empty_policy(&field.key("allow"), &route.allow);
         refuse_empty_allow_from(&field.key("allow_from"), route);
         let allow_from = allow_from(&field, &route.allow_from).into();
         let (Some(access), Some(header_policy)) = (access, header_policy) else { continue };
@@ -137,6 +139,16 @@ fn refuse_unreachable(
         section.index(route).reject(
             format!("{subject} is unreachable: route `{other}` ({by}) matches all of its requests"),
             "give the two routes different `match` conditions, or remove one",
+        );
+    }
+}
+
+/// A template that renders no policy must not open what the policy has guarded.
+fn refuse_empty_policy(field: &Field<'_>, text: &str) {
+    if text.is_empty() && field.is_written() {
+        field.reject_if_decoded(
+            "an empty `allow` would allow all requests",
+            "to allow none, write `allow: \"false\"`; to allow all, remove the key",
         );
     }
 }

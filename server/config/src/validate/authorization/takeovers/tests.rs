@@ -157,6 +157,7 @@ fn guard_that_never_applies_is_refused() {
         ("match: {path: /api/admin}, priority: -1", &["routes[1].match.path: `a`"]),
         ("match: {path: '~[.]php'}", &["routes[1].match.path"]),
         ("match: {path: /b}, allow_from: []", &["routes[1].allow_from"]),
+        ("match: {path: /b}, allow: ''", &["routes[1].allow"]),
     ] {
         assert_errors(STATED, &format!("match: {{path: /api/*}} | auth: deny, {keys}"), expected);
     }
