@@ -29,7 +29,7 @@ impl Fixture {
             "providers:
   basic: {{api_key: {{from: [{{header: authorization, scheme: Basic}}]}}}}
   keys: {{api_key: {{}}}}
-  users: {{jwt: {{issuer: '{ISSUER}', {jwt}}}}}
+  users: {{jwt: {{issuer: '{ISSUER}', {jwt}, claims: {{client_prefix: ''}}}}}}
   partner: {{jwt: {{issuer: '{PARTNER}', {jwt}, claims: {{user_prefix: 'partner:', client_prefix: 'partner:'}}}}}}
 requirements:
   both: {{all: [keys, users], identity_from: {{user: users, scopes: users}}}}
