@@ -36,6 +36,7 @@ impl Fixture {
         let name = format!("auth::introspection::{test}");
         let Some(issuer) = OidcProvider::or_skip(&name, NOWHERE).await? else { return Ok(None) };
         let upstream = Upstream::start().await?;
+        let keys = format!("claims: {{client_prefix: ''}}, {keys}");
         let sections = format!(
             "providers:
   idp: {{{}}}
