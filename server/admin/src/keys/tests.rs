@@ -1,11 +1,10 @@
 //! Tests the warnings and refusals when API keys are created, updated or imported.
 
-use tollgate_auth::{Client, ClientStore as _, KeyStatus};
+use tollgate_auth::{ClientStore as _, KeyStatus};
 use tollgate_proto::v1::{
     ApiKey, ListApiKeysResponse, ListUnusedApiKeysRequest, SetApiKeyNetworksRequest,
     UpdateApiKeyLabelsRequest, UpdateApiKeyRequest,
 };
-use tollgate_registry::TrailEntry;
 use tollgate_registry::access::Caller;
 use tollgate_service::authorize::{SharedAuthState, testing};
 
@@ -61,19 +60,16 @@ fn deleted_client_stays_locked_out() {
 #[test]
 fn key_needs_a_record_that_accepts_keys() {
     let fixture = Fixture::new();
-    run(async {
-        let record =
-            Client { name: "web".into(), providers: vec!["corp".into()], ..Client::default() };
-        let entry = TrailEntry {
-            at: record.created,
-            who: String::new(),
-            action: String::new(),
-            detail: String::new(),
-        };
-        assert_eq!(fixture.registry.put_client(&record, 0, &entry).await, Ok(true));
-        let response = fixture.call(OPERATOR, "POST", "/v1/keys", r#"{"client": "web"}"#).await;
-        assert_eq!(response.head.status.as_u16(), 409);
-    });
+    let file = "providers: {keys: {api_key: {}}, mesh: {certificate: {trust: [a.example]}}}";
+    testing::load(&fixture.decider, &SharedAuthState::none(), file);
+    let status =
+        |method, path, body| fixture.respond(&Caller::owner(0), method, path, "", body).status();
+    for (record, expected) in
+        [(r#"{"providers": ["mesh"]}"#, 409), (r#"{"providers": ["mesh", "keys"]}"#, 200)]
+    {
+        assert_eq!(status("PUT", "/v1/clients/web", record), 200);
+        assert_eq!(status("POST", "/v1/keys", r#"{"client": "web"}"#), expected, "{record}");
+    }
 }
 
 #[test]
