@@ -64,7 +64,7 @@ fn each_credential_meets_its_own_provider() {
 providers:
   keys: {api_key: {}}
   corp: {jwt: {issuer: 'https://idp.test', audiences: [api], claims: {user_prefix: 'corp:', client_prefix: 'corp:'}}}
-  other: {jwt: {issuer: 'https://other.test', audiences: [api]}}
+  other: {jwt: {issuer: 'https://other.test', audiences: [api], claims: {client_prefix: ''}}}
 requirements: {both: {all: [keys, corp]}, either: {any: [corp, other]}}
 authorization: {path_suffixes: false, revoked: [{issuer: 'https://idp.test', id: stolen}]}
 routes:
