@@ -115,7 +115,9 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
             let mut shards = state.lock([op.key]);
             match shards.shard(op.key).ok_or(StoreFullError)?.top_up(op, grant, now)? {
                 Ok(balance) => Ok(Reply::ToppedUp(balance)),
-                Err(TopUpError::TooManyExpiries) => Err(CommandError::Full),
+                Err(TopUpError::TooManyExpiries | TopUpError::TooManyIds { .. }) => {
+                    Err(CommandError::Full)
+                }
                 Err(TopUpError::Conflict) => Err(CommandError::Conflict),
             }
         }

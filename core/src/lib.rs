@@ -7,6 +7,7 @@
 //! Read in this order: [`descriptor`] (the request), [`limit`] (the configuration), [`plan`] (what
 //! will be charged), [`store`] (the charge), [`decision`] (the response).
 
+pub mod address;
 pub mod bill;
 pub mod bucket;
 mod charge;

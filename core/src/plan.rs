@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::label::{INLINE_LABEL, LABEL_BYTES_MAX, Label, is_unprintable};
+use crate::address::with_counted;
 use crate::bucket::Outcome;
-use crate::descriptor::{Charge, Descriptor, Entry, INLINE_DOMAIN, Override, Request};
+use crate::descriptor::{Charge, Descriptor, INLINE_DOMAIN, Override, Request};
 use crate::key::{DomainTag, Key};
 use crate::limit::{
     Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, OTHER_VALUE, Overflow, Quota, RuleMatch,
@@ -48,7 +49,7 @@ impl Operation<'_> {
     /// Whether it counts in a named limit's counter.
     #[inline]
     pub fn is_named(&self) -> bool {
-        self.label.named.is_some() || self.label.domain == NAMED_DOMAIN
+        self.label.is_named()
     }
 
     /// The request's value for one of the keys that its named limit counts by.
@@ -256,12 +257,14 @@ impl<'a> Plan<'a> {
             let named = if is_by_name { &limit.signature } else { &limit.named };
             let (key, label, first_shared) = match named {
                 None => {
-                    let key = bucket_key(domain, entries, Some(&matched), &quota, index as u8);
+                    let key = bucket_key(domain, label, Some(&matched), &quota, index as u8);
                     (key, label, matched.shared(0))
                 }
                 Some(named) => {
                     let mut key = set.named_key_hasher();
-                    named.entries(entries).for_each(|entry| key.entry(entry));
+                    for entry in named.entries(entries) {
+                        with_counted(entry, |entry| key.entry(entry));
+                    }
                     let key = key.finish(quota.shape(0));
                     (key, Label { named: Some(named), ..label }, None)
                 }
@@ -318,7 +321,7 @@ fn override_operation<'a>(
     index: u8,
 ) -> Operation<'a> {
     let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
-    let key = bucket_key(domain, label.entries, None, &quota, index);
+    let key = bucket_key(domain, label, None, &quota, index);
     let domain = domain.tag();
     Operation { key, quota, charge, domain, limit: None, label, first_shared: None, tier: None }
 }
@@ -331,7 +334,9 @@ fn key_of_value(set: &LimitSet, label: Label<'_>, quota: &Quota, key: Key) -> Ke
         None => label.entries.to_vec(),
     };
     let mut client = set.named_key_hasher();
-    entries.iter().take(2).for_each(|entry| client.entry(*entry));
+    for entry in entries.iter().take(2) {
+        with_counted(*entry, |entry| client.entry(entry));
+    }
     let key = Key::from_halves(client.finish(quota.shape(0)).high(), key.low());
     if entries.get(2).is_some_and(|it| it.value == OTHER_VALUE) {
         key.for_other_values()
@@ -342,14 +347,15 @@ fn key_of_value(set: &LimitSet, label: Label<'_>, quota: &Quota, key: Key) -> Ke
 
 fn bucket_key(
     domain: &Domain,
-    entries: &[Entry<'_>],
+    label: Label<'_>,
     matched: Option<&RuleMatch<'_>>,
     quota: &Quota,
     index: u8,
 ) -> Key {
     let mut key = domain.key_hasher();
-    for (at, entry) in entries.iter().enumerate() {
-        key.entry(matched.map_or(*entry, |matched| matched.identity(at, *entry)));
+    for (at, entry) in label.entries.iter().enumerate() {
+        let entry = matched.map_or(*entry, |matched| matched.identity(at, *entry));
+        label.with_counted(entry, |entry| key.entry(entry));
     }
     key.finish(quota.shape(index))
 }

@@ -1,7 +1,7 @@
 //! Tests of which operations and buckets a request maps to.
 
 use super::*;
-use crate::descriptor::Override;
+use crate::descriptor::{Entry, Override};
 use crate::key::KeySecret;
 use crate::limit::{NamedLimitRef, Node, Options, Rules, Unit, Window};
 
@@ -194,6 +194,31 @@ fn rule_can_share_named_limit_bucket() {
     assert_ne!(from_file.operations[1].key, own.operations[0].key);
     let text = |plan: &Plan<'_>| plan.operations[0].label.to_text();
     assert_eq!(text(&from_file), text(&own));
+}
+
+#[test]
+fn named_limit_counts_an_address_alike() {
+    let secret = KeySecret::new([7; 16]);
+    let login = NamedLimitRef { name: "login".into(), by: ["ip".into()].into() };
+    let shared = Limit { named: Some(login), ..limit("", &[]) };
+    let set = set(vec![node("ip", "", vec![shared, limit("", &[])])]);
+    let counters = |value| {
+        let entries = [Entry { key: "ip", value }];
+        let descriptors = [descriptor(&entries)];
+        let operations = plan(&set, "d", &descriptors).operations;
+        assert_eq!(&*operations[0].label.to_inline(), &*operations[0].label.to_text());
+        Vec::from_iter(operations.iter().map(|it| (it.key, it.slot(&secret), it.label.to_text())))
+    };
+    let alike = [
+        ("2001:db8::/64", "2001:DB8:0:0::1"),
+        ("2001:db8::2", "2001:db8::ffff:3"),
+        ("192.0.2.1", "::ffff:192.0.2.1"),
+    ];
+    for (one, other) in alike {
+        assert_eq!(counters(one)[0], counters(other)[0]);
+        assert_ne!(counters(one)[1], counters(other)[1], "a rule's own limit counts as sent");
+    }
+    assert_ne!(counters("2001:db8::1")[0], counters("2001:db8:0:1::1")[0]);
 }
 
 #[test]

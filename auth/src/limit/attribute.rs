@@ -1,7 +1,6 @@
 //! The attributes of a request that limits count by.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -10,9 +9,6 @@ use tollgate_core::route::{self, HostPattern, Match};
 use super::input::LimitInput;
 use super::source::{ValueFault, ValueSource};
 use crate::{Identity, IdentityField, UnusableClaim};
-
-/// Bits of an IPv6 address that one client has at least: it can choose the others at will.
-const IPV6_PREFIX: u32 = 64;
 
 /// Stands in for an unusable claim in a limit that cannot deny. A fallback would be somebody else's
 /// counter.
@@ -216,24 +212,17 @@ fn nameless(identity: &Identity, source: Option<IpAddr>) -> String {
 
 fn ip(source: Option<IpAddr>) -> Cow<'static, str> {
     let mut text = String::with_capacity(20);
-    let written = match source.map(|source| source.to_canonical()) {
+    match source.map(|source| source.to_canonical()) {
         Some(IpAddr::V4(address)) => {
             // Runs per request: a formatter takes three times as long.
             for (at, octet) in address.octets().into_iter().enumerate() {
                 text.push_str(if at == 0 { "" } else { "." });
                 text.push_str(itoa::Buffer::new().format(octet));
             }
-            Ok(())
         }
-        Some(IpAddr::V6(address)) => {
-            let mask = u128::MAX << (u128::BITS - IPV6_PREFIX);
-            let network = std::net::Ipv6Addr::from(address.to_bits() & mask);
-            write!(text, "{network}/{IPV6_PREFIX}")
-        }
-        None => Ok(()),
-    };
-    // Writing to memory does not fail.
-    let _ = written;
+        Some(network) => text.push_str(&tollgate_core::address::counted(network)),
+        None => {}
+    }
     text.into()
 }
 

@@ -90,7 +90,8 @@ proptest! {
             let mut sum = 0;
             for (end, hits) in &departures[first..] {
                 sum += hits;
-                let refilled = (end - start) * limit / (1_000 * MILLI);
+                // A tick of the bucket lasts up to two nanoseconds.
+                let refilled = (end - start + 2) * limit / (1_000 * MILLI);
                 prop_assert!(sum <= burst + refilled, "{departures:?}");
             }
         }

@@ -17,9 +17,9 @@ mod token_bucket;
 use std::time::Duration;
 
 pub use account::{
-    Account, DAYS_MAX, EXPIRIES_MAX, Expiring, GRANTS_MAX, Grant, Grants, History, Line, MARKS_MAX,
-    Mark, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, RESETS_MAX, Redating, Refundable, Rollover,
-    Span, Terms, TopUpError, WINDOWS_MAX, WindowTotal, exact_list,
+    Account, DAYS_MAX, EXPIRIES_MAX, Expiring, GRANT_KEPT_MIN, GRANTS_MAX, Grant, Grants, History,
+    Line, MARKS_MAX, Mark, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, RESETS_MAX, Redating,
+    Refundable, Rollover, Span, Terms, TopUpError, WINDOWS_MAX, WindowTotal, exact_list,
 };
 pub(crate) use clock_step::ClockStep;
 use compact::PackedDuration;

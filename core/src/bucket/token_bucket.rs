@@ -4,9 +4,7 @@
 //! at all, and refused hits spend nothing. Times are log times, so nothing refills faster than real
 //! time passes. (ATM Forum, Traffic Management 4.0: Generic Cell Rate Algorithm.)
 //!
-//! The emission interval is rounded up to a whole nanosecond, which admits less than the rate by at
-//! most one nanosecond a hit: one part in a million at a thousand hits a second, a thousandth at a
-//! million.
+//! Deficits and sizes are in the ticks of a [`Pace`], so every rate is exact.
 //!
 //! With [`Excess::Queue`] the deficit may exceed the bucket's size by the longest delay. That debt is
 //! the queue: each admitted hit is due when the bucket would have held it, so hits leave in order.
@@ -23,7 +21,7 @@ use std::time::Duration;
 use super::Outcome;
 use super::compact::{Compact, PackedDuration};
 use crate::descriptor::Charge;
-use crate::limit::{Excess, Quota};
+use crate::limit::{Excess, Pace, Quota};
 use crate::time::{LogTime, Now, saturating_nanos};
 
 /// A token bucket.
@@ -39,24 +37,24 @@ pub struct TokenBucket {
 impl TokenBucket {
     /// A full bucket.
     pub fn new(quota: &Quota, now: Now) -> Self {
-        Self::full_in(0, quota, now.log)
+        Self::full_at(now.log, quota.limit)
     }
 
-    fn full_in(nanos: u64, quota: &Quota, now: LogTime) -> Self {
-        let full_at = now.plus(Duration::from_nanos(nanos));
-        Self { full_at, limit: quota.limit, full_after: PackedDuration::default() }
+    fn full_at(full_at: LogTime, limit: u64) -> Self {
+        Self { full_at, limit, full_after: PackedDuration::default() }
     }
 
     /// Applies `charge` for a bucket that holds `burst` hits.
     pub fn charge(&mut self, quota: &Quota, burst: u64, charge: Charge, now: Now) -> Outcome {
-        let interval = quota.interval(quota.limit);
+        let pace = quota.pace(quota.limit);
+        let interval = pace.interval;
         let size = interval.saturating_mul(burst);
         let is_raised = quota.limit > self.limit;
         let since = if is_raised { self.last_request(now) } else { now.log };
-        let mut deficit = self.deficit(quota, interval, since);
+        let mut deficit = self.deficit(quota, pace, since);
         if is_raised {
-            *self = Self::full_in(deficit, quota, since);
-            deficit = deficit.saturating_sub(saturating_nanos(now.log.since(since)));
+            *self = Self::full_at(pace.after(since, deficit), quota.limit);
+            deficit = deficit.saturating_sub(pace.between(since, now.log));
         }
         let before = deficit.div_ceil(interval);
         let (updated, over) = match charge {
@@ -78,7 +76,7 @@ impl TokenBucket {
             self.retry_after(quota, charge, interval, size, now).saturating_sub(quota.excess.wait())
         });
         if let Some(updated) = updated {
-            *self = Self::full_in(updated, quota, now.log);
+            *self = Self::full_at(pace.after(now.log, updated), quota.limit);
         }
         let updated = updated.unwrap_or(deficit);
         let left = size.saturating_sub(updated) / interval;
@@ -95,11 +93,13 @@ impl TokenBucket {
     /// The new deficit, and whether `hits` are over a quota that admits some of its excess.
     #[cold]
     fn exceed(quota: &Quota, hits: u64, deficit: u64, size: u64) -> (Option<u64>, bool) {
-        let spent = deficit.saturating_add(quota.interval(quota.limit).saturating_mul(hits.max(1)));
+        let pace = quota.pace(quota.limit);
+        let spent = deficit.saturating_add(pace.interval.saturating_mul(hits.max(1)));
         let updated = if quota.is_unlimited() {
             Some(spent.min(size.max(deficit)))
         } else {
-            let fits = spent <= size.saturating_add(saturating_nanos(quota.excess.wait()));
+            let queue = pace.ticks(saturating_nanos(quota.excess.wait()));
+            let fits = spent <= size.saturating_add(queue);
             (fits && !quota.is_exceeded_by(Charge::Hits(hits))).then_some(spent)
         };
         (updated.filter(|_| hits > 0), updated.is_none())
@@ -108,14 +108,11 @@ impl TokenBucket {
     /// Spends hits that the bucket lacks. The debt is at most one window's refill, so that one
     /// wrong cost cannot lock a client out for good.
     pub(super) fn overdrawn(self, quota: &Quota, hits: u64, now: Now) -> Self {
-        let interval = quota.interval(quota.limit);
-        let deficit = self.deficit(quota, interval, now.log);
-        let max = interval.saturating_mul(quota.burst().saturating_add(quota.limit)).max(deficit);
-        Self::full_in(
-            deficit.saturating_add(interval.saturating_mul(hits)).min(max),
-            quota,
-            now.log,
-        )
+        let pace = quota.pace(quota.limit);
+        let deficit = self.deficit(quota, pace, now.log);
+        let max = pace.interval.saturating_mul(quota.burst().saturating_add(quota.limit));
+        let spent = deficit.saturating_add(pace.interval.saturating_mul(hits));
+        Self::full_at(pace.after(now.log, spent.min(max.max(deficit))), quota.limit)
     }
 
     /// Rolls back hits admitted at `charged_at`, less what may have refilled since.
@@ -126,15 +123,16 @@ impl TokenBucket {
     /// for several rollbacks. Queued hits stay spent while others may wait behind them, or the next
     /// hit would be due together with the last.
     pub fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now, now: Now) {
-        let Some(spent) = quota.interval(quota.limit).checked_mul(hits) else { return };
-        let deficit = saturating_nanos(self.full_at.since(now.log));
-        let owed = spent.saturating_sub(saturating_nanos(now.log.since(charged_at.log)));
+        let pace = quota.pace(quota.limit);
+        let Some(spent) = pace.interval.checked_mul(hits) else { return };
+        let deficit = pace.between(now.log, self.full_at);
+        let owed = spent.saturating_sub(pace.between(charged_at.log, now.log));
         // The difference is unknown after a rate change or a saturated timestamp.
         let is_known = self.limit == quota.limit && self.full_at.as_nanos() < u64::MAX;
-        let has_queue = !quota.delay(Duration::from_nanos(deficit)).is_zero();
+        let has_queue = !quota.delay(self.full_at.since(now.log)).is_zero();
         // An unlimited hit may have found the bucket empty, and spent nothing.
         if is_known && deficit > 0 && !has_queue && !quota.is_unlimited() {
-            *self = Self::full_in(deficit.saturating_sub(owed), quota, now.log);
+            *self = Self::full_at(pace.after(now.log, deficit.saturating_sub(owed)), quota.limit);
         }
     }
 
@@ -150,22 +148,24 @@ impl TokenBucket {
         now: Now,
     ) {
         let own = Quota { limit: self.limit, ..*quota };
-        let interval = quota.interval(self.limit);
-        let deficit = self.full_at.since(now.log);
+        let pace = quota.pace(self.limit);
+        let interval = u128::from(pace.interval);
+        let deficit = pace.between(now.log, self.full_at);
         // An unlimited hit spends only what the bucket has.
         let spent = if quota.is_unlimited() {
             hits.min(quota.burst().saturating_sub(before))
         } else {
             hits
         };
-        let fastest = interval.min(quota.interval(quota.limit));
-        let refill =
-            now.log.since(charged_at.log).as_nanos() * u128::from(interval) / u128::from(fastest);
-        let lost = refill.saturating_sub(u128::from(before / 2) * u128::from(interval));
-        let owed = (u128::from(spent) * u128::from(interval)).saturating_sub(lost);
-        if self.full_at.as_nanos() < u64::MAX && !deficit.is_zero() && own.delay(deficit).is_zero()
-        {
-            *self = Self::full_in(deficit.as_nanos().saturating_sub(owed) as u64, &own, now.log);
+        let fastest = quota.pace(self.limit.max(quota.limit));
+        let passed = u128::from(fastest.between(charged_at.log, now.log));
+        let refill = passed * interval / u128::from(fastest.interval);
+        let lost = refill.saturating_sub(u128::from(before / 2) * interval);
+        let owed = (u128::from(spent) * interval).saturating_sub(lost);
+        let has_queue = !own.delay(self.full_at.since(now.log)).is_zero();
+        if self.full_at.as_nanos() < u64::MAX && deficit > 0 && !has_queue {
+            let left = u128::from(deficit).saturating_sub(owed) as u64;
+            *self = Self::full_at(pace.after(now.log, left), self.limit);
         }
     }
 
@@ -175,20 +175,16 @@ impl TokenBucket {
         LogTime::from_nanos(full_at.saturating_sub(self.full_after.as_nanos())).min(now.log)
     }
 
-    /// The deficit at `at`, in nanoseconds at the rate of `quota`.
-    fn deficit(&self, quota: &Quota, interval: u64, at: LogTime) -> u64 {
-        let deficit = saturating_nanos(self.full_at.since(at));
-        // Rounded up: a hit that is half missing is missing.
-        self.scaled(deficit, quota, |deficit, own| (deficit * u128::from(interval)).div_ceil(own))
-    }
-
-    /// Nanoseconds at another rate than the bucket's own.
-    fn scaled(&self, nanos: u64, quota: &Quota, scale: impl Fn(u128, u128) -> u128) -> u64 {
+    /// The deficit at `at`, in the ticks of `pace`, which is that of `quota`.
+    #[inline]
+    fn deficit(&self, quota: &Quota, pace: Pace, at: LogTime) -> u64 {
         if self.limit == quota.limit {
-            return nanos;
+            return pace.between(at, self.full_at);
         }
-        let own = quota.interval(self.limit);
-        u64::try_from(scale(nanos.into(), own.into())).unwrap_or(u64::MAX)
+        let own = quota.pace(self.limit);
+        let scaled = u128::from(own.between(at, self.full_at)) * u128::from(pace.interval);
+        // Rounded up: a hit that is half missing is missing.
+        u64::try_from(scaled.div_ceil(own.interval.into())).unwrap_or(u64::MAX)
     }
 
     /// Time until the same charge would pass without further hits. For a charge above the burst,
@@ -207,9 +203,9 @@ impl TokenBucket {
         };
         let headroom = size.saturating_sub(interval.saturating_mul(hits));
         // Until then it is refilled at its own rate.
-        let headroom =
-            self.scaled(headroom, quota, |headroom, own| headroom * own / u128::from(interval));
-        self.full_at.since(now.log).saturating_sub(Duration::from_nanos(headroom))
+        let own = quota.pace(self.limit);
+        let scaled = u128::from(headroom) * u128::from(own.interval) / u128::from(interval);
+        own.before(self.full_at, u64::try_from(scaled).unwrap_or(u64::MAX)).since(now.log)
     }
 
     /// Whether the bucket is full.

@@ -38,6 +38,33 @@ fn bucket_bursts_then_refills_steadily() {
     assert!(bucket.charge(&quota, 10, Charge::Hits(1), seconds(101)).over);
 }
 
+proptest! {
+    #[test]
+    fn empty_bucket_is_full_after_one_window(
+        limit in prop_oneof![1..400_u64, 1..=NANOS_PER_SECOND],
+        start in 0..2_000_000_000 * NANOS_PER_SECOND,
+        parts in 1..70_u64,
+    ) {
+        let quota = quota(limit, Window::from_unit(Unit::Second));
+        let mut bucket = TokenBucket::new(&quota, at(start));
+        for window in 0..3 {
+            let now = at(start + window * NANOS_PER_SECOND);
+            let mut left = limit;
+            while left > 0 {
+                let hits = limit.div_ceil(parts).min(left);
+                left -= hits;
+                let outcome = bucket.charge(&quota, limit, Charge::Hits(hits), now);
+                prop_assert_eq!((outcome.over, outcome.remaining), (false, left));
+            }
+            let denied = bucket.charge(&quota, limit, Charge::Hits(limit), now);
+            let wait = denied.retry_after.unwrap();
+            prop_assert!(wait <= Duration::from_secs(1) && wait.as_nanos() >= 999_999_999);
+            let too_early = now.plus(wait - Duration::from_nanos(1));
+            prop_assert!(bucket.charge(&quota, limit, Charge::Hits(limit), too_early).over);
+        }
+    }
+}
+
 #[test]
 fn idle_refill_is_capped_at_burst() {
     let quota = quota(10, Window::from_duration(Duration::from_secs(10)).unwrap());

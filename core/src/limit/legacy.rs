@@ -5,7 +5,8 @@
 //! an entry keeps the rules of the feature level at which it was written.
 //!
 //! These are no settings. Only the log's decoder sets them, and a cluster that is held below the
-//! newest level. A repair to counting is a new command or a migration, and adds no rule here.
+//! newest level. A repair to counting is a new command or a migration wherever it can be. The other
+//! repairs of a release share one rule here.
 
 use super::Quota;
 
@@ -28,6 +29,9 @@ pub struct LegacyRules {
     /// Below level 23, a rollback can take the hits of later charges, or return the wrong kind of
     /// credits.
     pub has_inexact_refunds: bool,
+    /// Below level 24, a token bucket rounds the time of each hit up, a full store has no provisional
+    /// counters, and a top-up displaces the oldest ID however young that is.
+    pub precedes_level_24: bool,
 }
 
 impl Quota {

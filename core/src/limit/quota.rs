@@ -9,7 +9,7 @@ use super::{
 };
 use crate::charge::{Charge, HITS_MAX};
 use crate::key::Shape;
-use crate::time::Wall;
+use crate::time::{NANOS_PER_SECOND, Wall};
 
 /// The largest number in released 32-bit fields, and the count at which a quota saturates unless it
 /// is [large](Quota::is_large).
@@ -128,6 +128,17 @@ impl Quota {
     pub fn length(&self) -> Option<Duration> {
         let has_window = !self.is_concurrent() && !self.window.is_endless();
         has_window.then_some(Duration::from_nanos(self.window.nanos()))
+    }
+
+    /// Whether a single node saves its evictable counters while it runs. A window of a minute has
+    /// mostly passed when a crashed node is back. [`ColdStartMode::Spent`] forbids a count that may
+    /// lack its last hits.
+    #[inline]
+    pub(crate) fn outlasts_a_crash(&self) -> bool {
+        let is_long = self.window.nanos() > 60 * NANOS_PER_SECOND
+            || self.penalty.is_some()
+            || self.burst() > self.limit;
+        is_long && self.cold_start == ColdStartMode::Fresh
     }
 
     /// Whether its counters are never evicted.
@@ -289,14 +300,9 @@ impl Quota {
     /// How long the caller of admitted hits must wait, if the bucket resets fully after
     /// `reset_after`: the time until it would have held them.
     pub fn delay(&self, reset_after: Duration) -> Duration {
-        let size = self.interval(self.limit).saturating_mul(self.burst());
+        let pace = self.pace(self.limit);
+        let size = pace.nanos(pace.interval.saturating_mul(self.burst()));
         reset_after.saturating_sub(Duration::from_nanos(size)).min(self.excess.wait())
-    }
-
-    /// Nanoseconds per hit at `limit` hits per window, rounded up; never zero.
-    #[inline]
-    pub(crate) fn interval(&self, limit: u64) -> u64 {
-        self.window.nanos().div_ceil(limit.max(1)).max(1)
     }
 
     /// A quota that counts in the same bucket at the same rate, with the largest capacity.

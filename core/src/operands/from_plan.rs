@@ -1,6 +1,7 @@
 //! Converts a plan into a command that is independent of the configuration.
 
 use super::{ChargeOp, Combiner, HoldOp};
+use crate::address::with_counted;
 use crate::decision::{DescriptorMatch, Modes};
 use crate::descriptor::{Entry, Request};
 use crate::key::{HashSlot, KeySecret};
@@ -105,7 +106,10 @@ pub fn slot_of_label(text: &str, secret: &KeySecret) -> Option<HashSlot> {
 /// has no keys.
 fn named_slot<'e>(mut entries: impl Iterator<Item = Entry<'e>>, secret: &KeySecret) -> HashSlot {
     let name = entries.next();
-    secret.hash_slot(NAMED_DOMAIN, entries.next().or(name))
+    match entries.next() {
+        Some(first) => with_counted(first, |first| secret.hash_slot(NAMED_DOMAIN, Some(first))),
+        None => secret.hash_slot(NAMED_DOMAIN, name),
+    }
 }
 
 #[cfg(test)]

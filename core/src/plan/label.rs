@@ -2,6 +2,7 @@
 
 use arrayvec::ArrayString;
 
+use crate::address::{self, IP_KEY};
 use crate::descriptor::Entry;
 use crate::limit::{NAMED_DOMAIN, NamedLimitRef, OTHER_VALUE};
 
@@ -33,6 +34,39 @@ const VALUE: char = '\u{1f}';
 const TRUNCATED: char = '\u{18}';
 
 impl<'a> Label<'a> {
+    /// Whether the counter is a named limit's.
+    #[inline]
+    pub(super) fn is_named(&self) -> bool {
+        self.named.is_some() || self.domain == NAMED_DOMAIN
+    }
+
+    /// Gives `use_entry` one of the entries as it is counted. The rules of a rate-limit file count
+    /// every value as it is sent, as envoyproxy/ratelimit does.
+    #[inline]
+    pub(super) fn with_counted(&self, entry: Entry<'_>, use_entry: impl FnOnce(Entry<'_>)) {
+        if entry.key == IP_KEY && self.is_named() {
+            address::with_counted(entry, use_entry);
+        } else {
+            use_entry(entry);
+        }
+    }
+
+    /// Adds entries until the text is full; returns how many it added.
+    fn push_entries(&self, text: &mut String, entries: impl Iterator<Item = Entry<'a>>) -> usize {
+        let mut count = 0;
+        for entry in entries {
+            if text.len() >= LABEL_BYTES_MAX {
+                break;
+            }
+            text.push(ENTRY);
+            text.push_str(entry.key);
+            text.push(VALUE);
+            self.with_counted(entry, |entry| text.push_str(entry.value));
+            count += 1;
+        }
+        count
+    }
+
     /// Renders at most [`LABEL_BYTES_MAX`] bytes for [`Label::parse`]. A label that is longer or
     /// contains separators is truncated or marked, and then yields only [its client](Self::kept_client).
     pub fn to_text(&self) -> Box<str> {
@@ -40,11 +74,11 @@ impl<'a> Label<'a> {
         let entries = match self.named {
             None => {
                 text.push_str(self.domain);
-                push_entries(&mut text, self.entries.iter().copied())
+                self.push_entries(&mut text, self.entries.iter().copied())
             }
             Some(named) => {
                 text.push_str(NAMED_DOMAIN);
-                push_entries(&mut text, named.entries(self.entries))
+                self.push_entries(&mut text, named.entries(self.entries))
             }
         };
         let separators = text.bytes().filter(|byte| matches!(byte, 0x18 | 0x1e | 0x1f)).count();
@@ -97,8 +131,8 @@ impl<'a> Label<'a> {
     /// The text of [`Self::to_text`] without a kept client, and without an allocation.
     pub fn to_inline(&self) -> ArrayString<LABEL_BYTES_MAX> {
         match self.named {
-            None => inline_label(self.domain, self.entries.iter().copied()),
-            Some(named) => inline_label(NAMED_DOMAIN, named.entries(self.entries)),
+            None => inline_label(self, self.domain, self.entries.iter().copied()),
+            Some(named) => inline_label(self, NAMED_DOMAIN, named.entries(self.entries)),
         }
     }
 
@@ -177,42 +211,32 @@ fn without_client(text: &str) -> &str {
     }
 }
 
-/// Adds entries until the text is full; returns how many it added.
-fn push_entries<'e>(text: &mut String, entries: impl Iterator<Item = Entry<'e>>) -> usize {
-    let mut count = 0;
-    for entry in entries {
-        if text.len() >= LABEL_BYTES_MAX {
-            break;
-        }
-        text.push(ENTRY);
-        text.push_str(entry.key);
-        text.push(VALUE);
-        text.push_str(entry.value);
-        count += 1;
-    }
-    count
-}
-
 fn inline_label<'e>(
-    domain: &'e str,
+    label: &Label<'_>,
+    domain: &str,
     entries: impl Iterator<Item = Entry<'e>>,
 ) -> ArrayString<LABEL_BYTES_MAX> {
     let mut text = ArrayString::new();
     let mut is_complete = true;
-    let parts = entries.flat_map(|entry| [(Some(ENTRY), entry.key), (Some(VALUE), entry.value)]);
-    for (separator, part) in [(None, domain)].into_iter().chain(parts) {
+    let mut is_full = false;
+    let mut push = |separator: Option<char>, part: &str| {
         // The last byte is kept for the mark.
         let room = (LABEL_BYTES_MAX - 1 - text.len()).checked_sub(usize::from(separator.is_some()));
-        let Some(room) = room else {
+        let (Some(room), false) = (room, is_full) else {
             is_complete = false;
-            break;
+            return;
         };
-        separator.into_iter().for_each(|separator| text.push(separator));
-        text.push_str(&part[..part.floor_char_boundary(room)]);
-        is_complete &= part.len() <= room && !part.contains([ENTRY, VALUE, TRUNCATED]);
-        if part.len() > room {
-            break;
+        if let Some(separator) = separator {
+            text.push(separator);
         }
+        text.push_str(&part[..part.floor_char_boundary(room)]);
+        is_full = part.len() > room;
+        is_complete &= !is_full && !part.contains([ENTRY, VALUE, TRUNCATED]);
+    };
+    push(None, domain);
+    for entry in entries {
+        push(Some(ENTRY), entry.key);
+        label.with_counted(entry, |entry| push(Some(VALUE), entry.value));
     }
     if !is_complete {
         text.push(TRUNCATED);

@@ -42,7 +42,7 @@ fn replicas_evict_the_same_counters() {
         }
     }
     assert_eq!(dump(&one), dump(&other));
-    assert!(one.totals().stats.refused > 1_000, "{:?}", one.totals());
+    assert!(one.totals().stats.evicted_over_limit > 1_000, "{:?}", one.totals());
     let paying = one.slots().filter(|slot| slot.domain == DomainTag(2));
     assert_eq!(paying.count(), 30);
 }

@@ -4,15 +4,19 @@ use super::{Replica, View};
 use crate::bill::Bill;
 use crate::command::{Call, Command, GroupBounds};
 use crate::ledger;
-use crate::store::{self, Shard};
+use crate::store::{self, Shard, Weights};
 use crate::time::Now;
 
 impl Replica {
     /// An empty replica that continues a ledger with this start time.
     pub fn starting_at(started_at: Now, bounds: GroupBounds) -> Self {
         let mut replica = Self::new();
-        let call = Call::new(Command::SetBounds(bounds));
-        replica.apply_call(&call, started_at);
+        replica.apply_call(&Call::new(Command::SetBounds(bounds.first())), started_at);
+        if bounds.is_bounded_by_bytes() {
+            let weights = Weights::default();
+            let resize = Command::Resize { bounds, evicts_exhausted: false, weights };
+            replica.apply_call(&Call::new(resize), started_at);
+        }
         replica
     }
 

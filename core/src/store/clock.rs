@@ -33,6 +33,9 @@ impl Shard {
         for slot in self.slots.iter_mut() {
             slot.bucket.follow_step(step);
         }
+        for at in 0..self.cell_count() {
+            self.note_other_change(at);
+        }
         for leased in self.leases.by_key.values_mut() {
             leased.window_end = leased.window_end.map(|end| step.window_end(end));
         }

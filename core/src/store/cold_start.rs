@@ -98,7 +98,8 @@ impl Shard {
         slot.bucket.reset(now);
         (slot.fill, slot.origin) = (0, SlotOrigin::Reopened);
         let after = slot.bucket.heap_bytes();
-        self.resize(domain, before, after);
+        self.note_other_change(at);
+        self.resize(at, domain, before, after);
         true
     }
 

@@ -1,13 +1,13 @@
 //! Eviction from a full shard.
 //!
-//! One limit may use the whole shard until it is full. Then the largest limit, counting the new
-//! key, is evicted from: with equal shares it is the furthest over its own. So flooding one limit
-//! with keys takes nothing from smaller limits. In a cluster, `weights.rs` scales their sizes.
+//! One limit may use the whole shard until it is full. `provisional.rs` then chooses the counters
+//! that give way. The victim is the first expired bucket scanned, else the least used of those
+//! counters; a nearly unused one shortens the scan. The current request's buckets are pinned.
 //!
-//! The victim is the first expired bucket scanned, else the least used; a nearly unused one
-//! shortens the scan. A spent bucket is never evicted for its own limit, which would reopen it;
-//! without another candidate the new key is refused. It may be evicted for another limit, which is
-//! counted separately. The current request's buckets are pinned.
+//! A shard has too few provisional counters if it is tiny, if its bounds have fallen, or below feature
+//! level 24. Then the largest limit, counting the new key, is evicted from. In a cluster, `weights.rs`
+//! scales the limits' sizes. A limit evicts its own spent bucket only for a provisional one, which later
+//! newcomers can replace. Without a candidate the new key is refused.
 
 use super::charge_request::ChargeRequest;
 use super::cold_start::SlotOrigin;
@@ -36,6 +36,9 @@ pub(super) const NEARLY_EMPTY: u8 = 32;
 /// one is almost always found.
 const EXPIRED_SCAN_MAX: u16 = 16;
 
+/// Provisional buckets to compare at least, before one that is in use is evicted.
+const COMPARED_MIN: usize = 16;
+
 /// The capacity that a charge needs.
 pub(super) struct Demand<'a> {
     /// Additional keys.
@@ -46,6 +49,8 @@ pub(super) struct Demand<'a> {
     pub(super) domain: DomainTag,
     /// See [`LegacyRules::shares_by_domain`](crate::limit::LegacyRules::shares_by_domain).
     shares_by_domain: bool,
+    /// Whether the room is for a new counter that may be provisional.
+    pub(super) may_be_provisional: bool,
     /// Keys of the same request, which stay.
     pub(super) pinned: &'a [Key],
 }
@@ -59,12 +64,23 @@ impl<'a> Demand<'a> {
         pinned: &'a [Key],
     ) -> Self {
         let shares_by_domain = request.quota.legacy.shares_by_domain;
-        Self { keys, bytes, domain: request.domain, shares_by_domain, pinned }
+        Self {
+            keys,
+            bytes,
+            domain: request.domain,
+            shares_by_domain,
+            may_be_provisional: false,
+            pinned,
+        }
     }
 }
 
 /// Which buckets may be evicted.
-enum VictimPool {
+pub(super) enum VictimPool {
+    /// The provisional buckets of one limit.
+    Provisional(ShareId),
+    /// The other buckets of one limit.
+    Established(ShareId),
     /// Unspent buckets of the new key's own limit, which is the largest.
     Own(ShareId),
     /// Buckets of the largest limits.
@@ -107,12 +123,32 @@ impl Shard {
 
     /// Picks the slot to evict for the scarce resource.
     fn victim(&mut self, demand: &Demand<'_>, scarce: Resource, now: Now) -> Option<u16> {
-        let pool = self.victim_pool(demand, scarce);
-        let (mut best, mut spent): (Option<(u8, u16)>, _) = (None, 0);
+        if let Some(pool) = self.pool_when_crowded(demand, scarce)
+            && let Some(victim) = self.least_used(&pool, demand, now)
+        {
+            return Some(victim);
+        }
+        if let Some(victim) = self.least_used(&self.largest_pool(demand, scarce), demand, now) {
+            return Some(victim);
+        }
+        if !demand.may_be_provisional || !self.has_provisional_room() {
+            return None;
+        }
+        let pool = VictimPool::Established(self.largest_share(scarce)?);
+        self.least_used(&pool, demand, now)
+    }
+
+    fn least_used(&mut self, pool: &VictimPool, demand: &Demand<'_>, now: Now) -> Option<u16> {
+        let is_provisional = matches!(pool, VictimPool::Provisional(_));
+        let compared_min = if is_provisional { COMPARED_MIN } else { 1 };
+        let mut best: Option<(u8, u16)> = None;
+        let mut compared = 0;
+        let mut spent = 0;
+        let mut scan_end = SCAN_MAX;
         for step in 0..self.slots.cell_count() {
             let is_good = best.is_some_and(|(fill, _)| fill <= NEARLY_EMPTY);
             if step >= EXPIRED_SCAN_MAX && is_good
-                || step >= SCAN_MAX && (best.is_some() || spent >= SPENT_MAX)
+                || step >= scan_end && (compared >= compared_min || spent >= SPENT_MAX)
             {
                 break;
             }
@@ -125,13 +161,18 @@ impl Shard {
             if slot.origin == SlotOrigin::AssumedSpent || slot.is_expired(&self.cold_start, now) {
                 return Some(at);
             }
-            if !self.is_candidate(slot, &pool) {
+            if !self.is_candidate(at, slot, pool) {
                 continue;
             }
             if slot.fill == FULL && pool.spares_spent() {
                 spent += 1;
                 continue;
             }
+            // Provisional buckets lie close together, so their scan begins at the first.
+            if is_provisional && compared == 0 {
+                scan_end = step.saturating_add(SCAN_MAX);
+            }
+            compared += 1;
             if best.is_none_or(|(fill, _)| slot.fill < fill) {
                 best = Some((slot.fill, at));
             }
@@ -139,15 +180,20 @@ impl Shard {
         best.map(|(_, at)| at)
     }
 
-    fn victim_pool(&self, demand: &Demand<'_>, resource: Resource) -> VictimPool {
+    /// The weighted usage of the demand's limit, once the demand is met.
+    pub(super) fn used_with(&self, demand: &Demand<'_>, resource: Resource) -> u64 {
         let required = match resource {
             Resource::Keys => demand.keys,
             Resource::Bytes => demand.bytes,
         };
         let own = self.domains.number(demand.domain);
-        let own_used =
-            own.map_or(0, |own| self.domains.used(own, resource)).saturating_add(required);
-        let own_used = self.domains.weigh(demand.domain, own_used);
+        let used = own.map_or(0, |own| self.domains.used(own, resource));
+        self.domains.weigh(demand.domain, used.saturating_add(required))
+    }
+
+    fn largest_pool(&self, demand: &Demand<'_>, resource: Resource) -> VictimPool {
+        let own = self.domains.number(demand.domain);
+        let own_used = self.used_with(demand, resource);
         let used = self.domains.largest(resource);
         match own {
             Some(own) if used <= own_used => VictimPool::Own(own),
@@ -155,8 +201,10 @@ impl Shard {
         }
     }
 
-    fn is_candidate(&self, slot: &Slot, pool: &VictimPool) -> bool {
+    fn is_candidate(&self, at: u16, slot: &Slot, pool: &VictimPool) -> bool {
         match pool {
+            VictimPool::Provisional(id) => slot.domain == *id && self.provisional.contains(at),
+            VictimPool::Established(id) => slot.domain == *id && !self.provisional.contains(at),
             VictimPool::Own(own) => slot.domain == *own,
             VictimPool::Largest { resource, used, .. } => {
                 self.domains.weighted(slot.domain, *resource) == *used
@@ -184,6 +232,7 @@ impl Shard {
 impl VictimPool {
     const fn spares_spent(&self) -> bool {
         match self {
+            Self::Provisional(_) | Self::Established(_) => false,
             Self::Own(_) => true,
             Self::Largest { spares_spent, .. } => *spares_spent,
         }

@@ -51,20 +51,21 @@ fn one_limit_may_use_spare_capacity() {
     for counter in 0..80 {
         hit(&mut shard, 2, counter, 1).unwrap();
     }
-    assert_eq!((key_count(&shard, 1), key_count(&shard, 2)), (50, 50));
+    // They have equal shares, apart from the twelve provisional counters.
+    assert!((44..=50).contains(&key_count(&shard, 1)), "{}", key_count(&shard, 1));
+    assert_eq!(shard.keys(), 100);
 }
 
 #[test]
-fn largest_limit_is_evicted_first() {
+fn limit_that_fills_the_shard_evicts_its_own() {
     let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
     for (limit, counters) in [(1, 60), (2, 39), (3, 1)] {
         for counter in 0..counters {
             hit(&mut shard, limit, counter, 1).unwrap();
         }
     }
-    // Beyond a third of the room, too.
     hit(&mut shard, 2, 100, 1).unwrap();
-    assert_eq!([1, 2, 3].map(|limit| key_count(&shard, limit)), [59, 40, 1]);
+    assert_eq!([1, 2, 3].map(|limit| key_count(&shard, limit)), [60, 39, 1]);
 }
 
 /// Members that execute the same entry must choose alike, whatever their versions are.
@@ -104,20 +105,70 @@ fn expired_counters_are_evicted_first() {
     assert_eq!(shard.stats(), Stats { expired: 20, ..Stats::default() });
 }
 
+fn is_stored(shard: &Shard, limit: u32, counter: u64) -> bool {
+    shard.slot(charge_op(limit, counter, 1).key).is_some()
+}
+
 #[test]
-fn only_other_limits_evict_spent_counters() {
+fn only_other_limits_evict_spent_counters_below_level_24() {
     let mut shard = Shard::new(ShardBounds { keys_max: 100, ..UNBOUNDED });
+    let mut hit = |limit, counter, hits| {
+        let mut op = charge_op(limit, counter, hits);
+        op.quota.legacy.precedes_level_24 = true;
+        shard.charge(&op, &[op.key], at(0))
+    };
     for counter in 0..100 {
-        hit(&mut shard, 1, counter, u64::from(HITS)).unwrap();
+        hit(1, counter, u64::from(HITS)).unwrap();
     }
-    assert_eq!(hit(&mut shard, 1, 100, 1), Err(StoreFullError));
-    assert_eq!(hit(&mut shard, 2, 0, 1).unwrap().after, 1);
-    assert_eq!(shard.stats().evicted_over_limit, 1);
-    for counter in 1..40 {
-        hit(&mut shard, 2, counter, 1).unwrap();
+    assert_eq!(hit(1, 100, 1), Err(StoreFullError));
+    for counter in 0..40 {
+        hit(2, counter, 1).unwrap();
     }
-    let existing = (0..100).filter(|counter| shard.slot(charge_op(1, *counter, 1).key).is_some());
-    assert_eq!(existing.count(), 60);
+    assert_eq!([1, 2].map(|limit| key_count(&shard, limit)), [60, 40]);
+}
+
+#[test]
+fn flood_refills_no_earlier_counter() {
+    let by_keys = ShardBounds { keys_max: 1_000, ..UNBOUNDED };
+    let by_bytes = ShardBounds { bytes_max: 57_000, ..UNBOUNDED };
+    for bounds in [by_keys, by_bytes] {
+        // The callers' limit has more than an equal share, and is the flood's own or not.
+        for (flooded, flood_hits) in [(1, 1), (1, HITS), (2, 1), (2, HITS)] {
+            let mut shard = Shard::new(bounds);
+            for counter in 0..800 {
+                hit(&mut shard, 1, counter, 1 + counter % 8).unwrap();
+            }
+            for counter in 1_000..9_000 {
+                let newcomer = hit(&mut shard, flooded, counter, flood_hits.into());
+                assert_eq!(newcomer.map(|outcome| outcome.over), Ok(false));
+            }
+            assert!((0..800).all(|counter| is_stored(&shard, 1, counter)), "{flooded}");
+            assert!(shard.keys() <= 1_000);
+        }
+    }
+}
+
+#[test]
+fn busy_newcomers_outlast_a_flood() {
+    let mut shard = Shard::new(ShardBounds { keys_max: 2_000, ..UNBOUNDED });
+    for counter in 0..20_000 {
+        let is_busy = counter % 400 == 399;
+        hit(&mut shard, 1, counter, if is_busy { HITS.into() } else { 2 }).unwrap();
+    }
+    assert!((399..20_000).step_by(400).all(|counter| is_stored(&shard, 1, counter)));
+}
+
+#[test]
+fn later_limit_gets_its_share_from_a_flood() {
+    let mut shard = Shard::new(ShardBounds { keys_max: 1_000, ..UNBOUNDED });
+    for counter in 0..2_000 {
+        hit(&mut shard, 1, counter, HITS.into()).unwrap();
+    }
+    for counter in 0..450 {
+        hit(&mut shard, 2, counter, HITS.into()).unwrap();
+        hit(&mut shard, 1, 2_000 + counter, HITS.into()).unwrap();
+    }
+    assert_eq!([1, 2].map(|limit| key_count(&shard, limit)), [550, 450]);
 }
 
 #[test]
@@ -161,12 +212,11 @@ proptest! {
         let mut flood = |shard: &mut Shard, count: u64| {
             for _ in 0..count {
                 next += 1;
-                // Its own newcomers may be refused.
-                let _ = hit(shard, 0, next, flood_hits);
+                hit(shard, 0, next, flood_hits).unwrap();
             }
         };
         flood(&mut shard, 300);
-        prop_assert!(shard.stats().refused + shard.stats().evicted_live > 0, "it is full");
+        prop_assert!(shard.stats() != Stats::default(), "it is full");
         for (limit, counter, hits, more) in steps {
             let count = counts.entry((limit, counter)).or_default();
             *count += hits;

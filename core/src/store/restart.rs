@@ -6,8 +6,9 @@ use super::charge_request::{ChargeRequest, KeyText};
 use super::eviction::Demand;
 use super::leases::LEASES_MAX;
 use super::shard::{OVERHEAD_BYTES, Shard};
+use super::slots::Slot;
 use crate::descriptor::Charge;
-use crate::key::HoldKey;
+use crate::key::{HoldKey, Key};
 use crate::limit::{Quota, Unit};
 use crate::time::Now;
 
@@ -26,6 +27,19 @@ pub fn adopt(shards: &mut impl Shards, saved: &Shard, now: Now) -> usize {
         }
     }
     refused
+}
+
+/// Applies a [`LastingBatch`](super::LastingBatch): drops the `removed` counters, and replaces others
+/// by those of `newer`. Returns the number of counters for which there was no room.
+pub fn replace(shards: &mut impl Shards, removed: &[Key], newer: &Shard, now: Now) -> usize {
+    for key in removed.iter().copied().chain(newer.slots.iter().map(|slot| slot.key)) {
+        if let Some(shard) = shards.shard(key)
+            && let Some(at) = shard.find(key)
+        {
+            shard.remove(at);
+        }
+    }
+    copy_slots(shards, newer, &|_| true, now)
 }
 
 /// Copies all counters and leases of `from` whose labels `keep` accepts, but no holds. Of two copies
@@ -88,17 +102,13 @@ fn copy_slots(
         };
         let bytes = OVERHEAD_BYTES + text.len() + slot.bucket.heap_bytes();
         shard.extend_cold_start(Some(saved.cold_start.counts_until));
-        let stored = shard.make_room(&Demand::new(&request, 1, bytes, &[]), now).and_then(|()| {
-            shard.insert(
-                &request,
-                slot.bucket.clone(),
-                text,
-                slot.fill,
-                slot.origin,
-                saved.quotas.at(at),
-            )
-        });
-        refused += usize::from(stored.is_err());
+        let room = shard.make_room(&Demand::new(&request, 1, bytes, &[]), now);
+        let Some(text) = room.ok().and_then(|()| shard.texts.insert(text)) else {
+            refused += 1;
+            continue;
+        };
+        let copy = Slot { text, domain: shard.domains.add(domain), ..slot.clone() };
+        shard.put(copy, saved.quotas.at(at), saved.provisional.contains(at));
     }
     refused
 }

@@ -102,7 +102,8 @@ impl Shard {
         let before = slot.bucket.heap_bytes();
         change(&mut slot.bucket, hits, now);
         let (after, domain) = (slot.bucket.heap_bytes(), slot.domain);
-        self.resize(domain, before, after);
+        self.note_other_change(at);
+        self.resize(at, domain, before, after);
         self.peek(request.key, request.quota, now);
     }
 
@@ -115,6 +116,7 @@ impl Shard {
         let Some(slot) = self.slots.at_mut(at) else { return };
         if matches!(request.charge, Charge::Hits(1..)) && slot.bucket.is_early(now) {
             slot.bucket.charge(request.quota, request.charge, now);
+            self.note_other_change(at);
         }
     }
 

@@ -60,6 +60,6 @@ impl Shard {
         let (before, after, domain) = (slot.bucket.heap_bytes(), bucket.heap_bytes(), slot.domain);
         slot.bucket = bucket;
         (slot.fill, slot.origin) = (fill, origin);
-        self.resize(domain, before, after);
+        self.resize(at, domain, before, after);
     }
 }

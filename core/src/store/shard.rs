@@ -16,7 +16,9 @@ use super::charge_request::{ChargeRequest, apply};
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::eviction::Demand;
 use super::holds::{HeldHits, Holds};
+use super::lasting::Lasting;
 use super::leases::Leases;
+use super::provisional::Provisional;
 use super::rollback::{Clearings, frees_capacity};
 use super::savepoint::State;
 use super::shares::{ShareId, Shares};
@@ -77,6 +79,9 @@ pub struct Shard {
     pub(super) index: HashTable<u16>,
     pub(super) slots: Slots,
     pub(super) quotas: AppliedQuotas,
+    pub(super) provisional: Provisional,
+    /// Present in a single node's ledger that has files.
+    pub(super) lasting: Option<Box<Lasting>>,
     pub(super) accounts: Accounts,
     pub(super) holds: Holds,
     pub(super) leases: Leases,
@@ -107,6 +112,8 @@ impl Shard {
             index: HashTable::new(),
             slots: Slots::default(),
             quotas: AppliedQuotas::default(),
+            provisional: Provisional::default(),
+            lasting: None,
             accounts: Accounts::default(),
             holds: Holds::default(),
             leases: Leases::default(),
@@ -193,7 +200,8 @@ impl Shard {
         if let Charge::Hits(1..) = request.charge {
             self.quotas.update(at, quota);
         }
-        self.resize(domain, before, after);
+        self.note_change(at, quota);
+        self.resize(at, domain, before, after);
         if after <= before || self.bytes <= self.bounds.bytes_max {
             return Ok(outcome);
         }
@@ -223,16 +231,28 @@ impl Shard {
             self.sweep_unpinned(pinned, SWEEP_STEPS, now);
             let text = request.text.to_text();
             let bytes = OVERHEAD_BYTES + text.len() + bucket.heap_bytes();
-            self.make_room(&Demand::new(request, 1, bytes, pinned), now)?;
+            let mut demand = Demand::new(request, 1, bytes, pinned);
+            demand.may_be_provisional = !quota.legacy.precedes_level_24;
+            self.make_room(&demand, now)?;
             let fill = fill(&outcome, quota.burst());
-            self.insert(request, bucket, &text, fill, origin, applied_quotas::stored(quota))?;
+            let is_provisional = demand.may_be_provisional && self.is_crowded(bytes);
+            let text = self.texts.insert(&text).ok_or(StoreFullError)?;
+            let domain = self.domains.add(request.domain);
+            let slot = slots::Slot { key: request.key, bucket, text, domain, fill, origin };
+            let at = self.put(slot, applied_quotas::stored(quota), is_provisional);
+            self.note_change(at, quota);
         }
         Ok(outcome)
     }
 
-    pub(super) fn resize(&mut self, domain: ShareId, before: usize, after: usize) {
-        self.bytes = self.bytes - before + after;
-        self.domains.resize(domain, before, after);
+    /// Accounts for a change in the size of the bucket at `at`.
+    #[inline]
+    pub(super) fn resize(&mut self, at: u16, domain: ShareId, before: usize, after: usize) {
+        if before != after {
+            self.bytes = self.bytes - before + after;
+            self.domains.resize(domain, before, after);
+            self.provisional.resize(at, before, after);
+        }
     }
 
     /// The slot of `key`.
@@ -307,70 +327,6 @@ impl Shard {
     pub(crate) fn find(&self, key: Key) -> Option<u16> {
         let same = |at: &u16| self.slots.at(*at).is_some_and(|slot| slot.key == key);
         self.index.find(key.low(), same).copied()
-    }
-
-    pub(super) fn insert(
-        &mut self,
-        request: &ChargeRequest<'_>,
-        bucket: Bucket,
-        text: &str,
-        fill: u8,
-        origin: SlotOrigin,
-        quota: AppliedQuota,
-    ) -> Result<(), StoreFullError> {
-        let text = self.texts.insert(text).ok_or(StoreFullError)?;
-        let domain = self.domains.add(request.domain);
-        self.put(slots::Slot { key: request.key, bucket, text, domain, fill, origin }, quota);
-        Ok(())
-    }
-
-    /// Stores the slot of a new key in the next free cell, or appends it.
-    pub(super) fn put(&mut self, slot: slots::Slot, quota: AppliedQuota) {
-        self.resize(slot.domain, 0, self.cost(&slot));
-        self.place(slot, quota);
-    }
-
-    /// Stores and indexes a slot whose bytes are accounted for.
-    #[inline]
-    pub(super) fn place(&mut self, slot: slots::Slot, quota: AppliedQuota) {
-        let key = slot.key;
-        let at = self.slots.insert(slot);
-        self.quotas.set(at, quota);
-        let slots = &self.slots;
-        let rehash = |at: &u16| slots.at(*at).map_or(0, |slot| slot.key.low());
-        self.index.insert_unique(key.low(), at, rehash);
-    }
-
-    /// Frees the cell at `at`.
-    pub(super) fn remove(&mut self, at: u16) {
-        let Some(slot) = self.slots.remove(at) else { return };
-        if let Ok(entry) = self.index.find_entry(slot.key.low(), |&other| other == at) {
-            entry.remove();
-        }
-        self.resize(slot.domain, self.cost(&slot), 0);
-        self.domains.remove(slot.domain);
-        self.texts.remove(slot.text);
-        if self.texts.needs_compaction() {
-            self.compact_texts();
-        }
-    }
-
-    /// Compacts the labels. The full copy is amortized over as many freed bytes.
-    pub(super) fn compact_texts(&mut self) {
-        let mut moved = TextArena::default();
-        for slot in self.slots.iter_mut() {
-            // What fitted with holes fits without them.
-            if let Some(at) = moved.insert(self.texts.at(slot.text)) {
-                slot.text = at;
-            }
-        }
-        self.texts = moved;
-    }
-
-    /// The bytes that a slot accounts for.
-    fn cost(&self, slot: &slots::Slot) -> usize {
-        let text = self.texts.cost(slot.text) - text_arena::PREFIX;
-        OVERHEAD_BYTES + text + slot.bucket.heap_bytes()
     }
 
     /// Returns the cell under the expiry and eviction hand, and advances it.

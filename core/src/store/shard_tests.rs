@@ -109,27 +109,14 @@ fn domain_never_evicts_own_spent_bucket() {
 }
 
 #[test]
-fn fully_spent_store_refuses_new_keys() {
-    let mut store = Store::new(ShardBounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
-    for i in 0..10 {
+fn tiny_spent_store_refuses_new_keys() {
+    let mut store = Store::new(ShardBounds { keys_max: 4, ..UNBOUNDED }, 1, Unit::Hour);
+    for i in 0..4 {
         store.hit(1, &i.to_string(), at_second(0)).unwrap();
     }
     assert_eq!(store.hit(1, "new", at_second(0)), Err(StoreFullError));
     assert_eq!(store.shard.stats().refused, 1);
-    assert_eq!(store.shard.keys(), 10);
-}
-
-#[test]
-fn small_domain_may_evict_spent_buckets() {
-    let mut store = Store::new(ShardBounds { keys_max: 10, ..UNBOUNDED }, 1, Unit::Hour);
-    for i in 0..10 {
-        store.hit(1, &i.to_string(), at_second(0)).unwrap();
-    }
-    for i in 0..5 {
-        store.hit(2, &i.to_string(), at_second(0)).unwrap();
-    }
-    assert_eq!(store.shard.stats().evicted_over_limit, 5);
-    assert_eq!(store.hit(2, "sixth", at_second(0)), Err(StoreFullError));
+    assert_eq!(store.shard.keys(), 4);
 }
 
 #[test]

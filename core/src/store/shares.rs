@@ -178,6 +178,12 @@ impl Shares {
         self.all.iter().filter(|usage| usage.keys > 0)
     }
 
+    /// The numbers of the tags that hold keys.
+    pub(super) fn ids(&self) -> impl Iterator<Item = ShareId> {
+        let in_use = self.all.iter().enumerate().filter(|(_, usage)| usage.keys > 0);
+        in_use.map(|(at, _)| ShareId(at as u16))
+    }
+
     /// The number of this tag, if it holds keys.
     pub(super) fn number(&self, tag: DomainTag) -> Option<ShareId> {
         let number = ShareId(self.lookup(tag)?);

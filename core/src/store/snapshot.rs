@@ -67,6 +67,8 @@ pub struct SlotSnapshot {
     pub origin: SlotOrigin,
     /// The quota of the latest hit.
     pub quota: AppliedQuota,
+    /// Whether it was created in a nearly full shard, and is evicted first.
+    pub is_provisional: bool,
 }
 
 /// A reservation's hold on one bucket.
@@ -123,17 +125,6 @@ impl Shard {
 
     /// Captures all but the durable counters.
     pub fn snapshot_without_accounts(&self) -> ShardSnapshot {
-        let slot = |at: u16| {
-            self.slots.at(at).map(|slot| SlotSnapshot {
-                key: slot.key,
-                bucket: slot.bucket.snapshot(),
-                text: self.texts.at(slot.text).into(),
-                domain: slot.domain.number(),
-                fill: slot.fill,
-                origin: slot.origin,
-                quota: self.quotas.at(at),
-            })
-        };
         let hold = |(key, expiry, id, hits)| HoldSnapshot { key, expiry, id, hits };
         ShardSnapshot {
             bounds: self.bounds,
@@ -144,12 +135,26 @@ impl Shard {
             stats: self.stats,
             hand: self.hand,
             domains: self.domains.tags().collect(),
-            cells: (0..self.slots.cell_count()).map(slot).collect(),
+            cells: (0..self.slots.cell_count()).map(|at| self.slot_snapshot(at)).collect(),
             free: self.slots.free(),
             holds: self.holds.iter().map(hold).collect(),
             leases: self.leases.clone(),
             accounts: Vec::new(),
         }
+    }
+
+    pub(super) fn slot_snapshot(&self, at: u16) -> Option<SlotSnapshot> {
+        let slot = self.slots.at(at)?;
+        Some(SlotSnapshot {
+            key: slot.key,
+            bucket: slot.bucket.snapshot(),
+            text: self.texts.at(slot.text).into(),
+            domain: slot.domain.number(),
+            fill: slot.fill,
+            origin: slot.origin,
+            quota: self.quotas.at(at),
+            is_provisional: self.provisional.contains(at),
+        })
     }
 
     /// Restores a shard from a snapshot.
@@ -228,7 +233,7 @@ impl Shard {
 
     /// Appends a slot.
     fn restore_slot(&mut self, slot: SlotSnapshot) -> Result<(), InvalidShardError> {
-        let SlotSnapshot { key, bucket, text, domain, fill, origin, quota } = slot;
+        let SlotSnapshot { key, bucket, text, domain, fill, origin, quota, is_provisional } = slot;
         if text.len() > TEXT_MAX {
             return Err(InvalidShardError::Text(text.len()));
         }
@@ -241,7 +246,7 @@ impl Shard {
         let bucket = Bucket::from_snapshot(bucket)?;
         // No more than `SLOTS_MAX` texts of `TEXT_MAX` bytes: there is room.
         let text = self.texts.insert(&text).ok_or(InvalidShardError::Text(text.len()))?;
-        self.put(Slot { key, bucket, text, domain, fill, origin }, quota);
+        self.put(Slot { key, bucket, text, domain, fill, origin }, quota, is_provisional);
         Ok(())
     }
 }

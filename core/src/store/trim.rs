@@ -40,6 +40,7 @@ impl Shard {
 
     /// Evicts the least used buckets of the largest limits until the shard fits `bounds`.
     pub(crate) fn trim(&mut self, bounds: ShardBounds, evicts_exhausted: bool, now: Now) {
+        self.trim_provisional(bounds, now);
         if self.exceeded(bounds).is_none() {
             return;
         }
@@ -48,7 +49,7 @@ impl Shard {
             let Some(slot) = self.slots.at(at) else { continue };
             let fill = if slot.origin == SlotOrigin::AssumedSpent { 0 } else { slot.fill };
             let victims = by_limit.entry(slot.domain).or_default();
-            if fill < FULL || evicts_exhausted {
+            if !self.provisional.contains(at) && (fill < FULL || evicts_exhausted) {
                 victims.push((Reverse(fill), at));
             }
         }
@@ -57,6 +58,27 @@ impl Shard {
             let largest =
                 by_limit.iter_mut().max_by_key(|(id, _)| self.domains.weighted(**id, scarce));
             let Some((_, at)) = largest.and_then(|(_, victims)| victims.pop()) else { return };
+            self.evict(at, now);
+        }
+    }
+
+    /// Evicts what a flood can spare, which absorbs the excess of a store that has filled quickly.
+    fn trim_provisional(&mut self, bounds: ShardBounds, now: Now) {
+        let Some(flooding) = self.most_provisional() else { return };
+        let mut victims = Vec::new();
+        for at in 0..self.cell_count() {
+            if let Some(slot) = self.slots.at(at)
+                && slot.domain == flooding
+                && self.provisional.contains(at)
+            {
+                victims.push((slot.fill, at));
+            }
+        }
+        victims.sort_unstable();
+        for (_, at) in victims {
+            if self.exceeded(bounds).is_none() || !self.can_spare_provisional(flooding) {
+                return;
+            }
             self.evict(at, now);
         }
     }
@@ -75,9 +97,15 @@ impl Shard {
         let mut old = std::mem::take(&mut self.slots);
         (self.index, self.hand) = (HashTable::with_capacity(old.occupied()), 0);
         let quotas = std::mem::take(&mut self.quotas);
+        let provisional = std::mem::take(&mut self.provisional);
         for at in 0..old.cell_count() {
             if let Some(slot) = old.remove(at) {
-                self.place(slot, quotas.at(at));
+                let share = slot.domain;
+                let bytes = self.cost(&slot);
+                let moved_to = self.place(slot, quotas.at(at));
+                if provisional.contains(at) {
+                    self.provisional.insert(moved_to, share, bytes);
+                }
             }
         }
         self.compact_texts();

@@ -250,6 +250,8 @@ pub struct Quota {
     /// Requires feature level 21.
     #[prost(enumeration = "Overflow", tag = "20")]
     pub overflow: i32,
+    #[prost(bool, tag = "29")]
+    pub follows_level_24: bool,
 }
 /// The part of a quota that calendar windows, credits and metering add.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1468,6 +1470,10 @@ pub struct Slot {
     pub source: u32,
     #[prost(message, optional, tag = "9")]
     pub numbers: ::core::option::Option<QuotaNumbers>,
+    /// If true, the counter was created in a nearly full store, and is evicted first. Requires feature
+    /// level 24.
+    #[prost(bool, tag = "10")]
+    pub is_provisional: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QuotaNumbers {
@@ -1489,7 +1495,8 @@ pub struct DurableCounter {
     pub text: ::prost::alloc::string::String,
     #[prost(fixed32, tag = "4")]
     pub domain: u32,
-    /// In a journal: the text, the past and the top-ups are left out, because they have not changed.
+    /// In a journal: the text, the past and the earlier top-ups are left out, because they have not
+    /// changed. A new top-up in such a record requires feature level 24.
     #[prost(bool, tag = "5")]
     pub is_partial: bool,
     /// In a journal, in place of a counter: the encoded Reservation whose ID is the key, or nothing if

@@ -35,26 +35,33 @@ pub struct JournalRecord {
     is_partial: bool,
 }
 
+/// How a journal records a top-up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TopUpRecords {
+    /// With all earlier ones of its counter, as feature levels below 24 require.
+    #[default]
+    WholeList,
+    /// By itself.
+    Single,
+}
+
 impl JournalRecord {
     /// Appends the record that turns `before` into `after`.
     pub fn encode(
         key: Key,
         before: Option<&DurableCounter>,
         after: Option<&DurableCounter>,
+        top_ups: TopUpRecords,
         buffer: &mut Vec<u8>,
     ) {
         let accounts =
             before.and_then(DurableCounter::account).zip(after.and_then(DurableCounter::account));
-        let message = match accounts {
-            Some((old, new))
-                if old.past == new.past
-                    && old.past_lines == new.past_lines
-                    && old.grants == new.grants =>
-            {
-                let account = Some(Box::new(write_recent(new)));
+        let message = match accounts.and_then(|(old, new)| write_change(old, new, top_ups)) {
+            Some(change) => {
+                let account = Some(Box::new(change));
                 wire::DurableCounter { account, is_partial: true, ..Default::default() }
             }
-            _ => after.map(write_counter).unwrap_or_default(),
+            None => after.map(write_counter).unwrap_or_default(),
         };
         // A vector has no bound to exceed.
         let _ = wire::DurableCounter { key: Some(key.into()), ..message }.encode(buffer);
@@ -111,7 +118,13 @@ impl JournalRecord {
             let old = before.account()?;
             new.past.clone_from(&old.past);
             new.past_lines.clone_from(&old.past_lines);
+            let added = new.grants().pop();
             new.grants.clone_from(&old.grants);
+            if let Some(added) = added
+                && new.grant_with_id_of(&added).is_none()
+            {
+                new.remember(&added);
+            }
             (counter.text, counter.domain) = (Arc::clone(&before.text), before.domain);
         }
         Some(counter)
@@ -136,6 +149,20 @@ pub(super) fn read_counter(
     let bucket = Bucket::from_snapshot(BucketSnapshot { plain, penalty: None })?;
     let (text, domain) = (read_text(message.text)?.into(), DomainTag(message.domain));
     Ok(DurableCounter { bucket, text, domain })
+}
+
+/// Encodes `new` without the lists that `old` has already; `None` if those have changed.
+fn write_change(old: &Account, new: &Account, top_ups: TopUpRecords) -> Option<wire::Account> {
+    if old.past != new.past || old.past_lines != new.past_lines {
+        return None;
+    }
+    if old.grants == new.grants {
+        return Some(write_recent(new));
+    }
+    match top_ups {
+        TopUpRecords::WholeList => None,
+        TopUpRecords::Single => Some(write_with_grants(new, &[new.grant_added_since(old)?])),
+    }
 }
 
 /// Encodes what a charge changes on most days.
@@ -194,23 +221,27 @@ fn write_recent(account: &Account) -> wire::Account {
     }
 }
 
+/// Encodes the same, and these top-ups.
+fn write_with_grants(account: &Account, grants: &[Grant]) -> wire::Account {
+    let times = grants.iter().map(|grant| grant.at.as_nanos());
+    let expiries = grants.iter().map(|grant| grant.expires.map_or(0, Wall::as_nanos));
+    let names = grants.iter().map(|grant| grant.name.to_string());
+    wire::Account {
+        top_up_ids: grants.iter().map(|grant| grant.id).collect(),
+        top_up_hits: grants.iter().map(|grant| grant.hits).collect(),
+        top_up_times: times.skip_while(|at| *at == 0).collect(),
+        top_up_expiries: expiries.skip_while(|at| *at == 0).collect(),
+        top_up_names: names.skip_while(String::is_empty).collect(),
+        ..write_recent(account)
+    }
+}
+
 impl From<&Account> for wire::Account {
     fn from(account: &Account) -> Self {
-        let grants = account.grants();
-        let grants = grants.iter();
-        let (top_up_ids, top_up_hits) = grants.clone().map(|grant| (grant.id, grant.hits)).unzip();
-        let timed = grants.clone().map(|grant| grant.at.as_nanos()).skip_while(|at| *at == 0);
-        let expiries = grants.clone().map(|grant| grant.expires.map_or(0, Wall::as_nanos));
-        let named = grants.map(|grant| grant.name.to_string()).skip_while(String::is_empty);
         Self {
             past: account.past.as_deref().unwrap_or_default().to_vec(),
             past_lines: account.past_lines.as_deref().unwrap_or_default().to_vec(),
-            top_up_ids,
-            top_up_hits,
-            top_up_times: timed.collect(),
-            top_up_expiries: expiries.skip_while(|at| *at == 0).collect(),
-            top_up_names: named.collect(),
-            ..write_recent(account)
+            ..write_with_grants(account, &account.grants())
         }
     }
 }

@@ -21,6 +21,8 @@ use super::primitives::required;
 const AT: u32 = 1;
 const SESSION: u32 = 2;
 const CALLS: u32 = 3;
+/// The number of `Call.top_up`.
+const TOP_UP: u32 = 18;
 
 /// Appends the session to a partial batch.
 pub fn encode_session(session: Session, to: &mut BytesMut) {
@@ -70,6 +72,27 @@ pub fn peek_timestamp(mut batch: &[u8]) -> Option<Now> {
         skip_field(kind, field, &mut batch, DecodeContext::default()).ok()?;
     }
     None
+}
+
+/// Whether a batch has a top-up. It reads only the kinds of the calls.
+pub fn has_top_up(batch: &[u8]) -> bool {
+    fields(batch).any(|(field, call)| field == CALLS && fields(call).any(|(it, _)| it == TOP_UP))
+}
+
+/// The numbers of a message's fields, with the contents of those that are messages.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        if message.is_empty() {
+            return None;
+        }
+        let (field, kind) = decode_key(&mut message).ok()?;
+        if kind != WireType::LengthDelimited {
+            skip_field(kind, field, &mut message, DecodeContext::default()).ok()?;
+            return Some((field, &[][..]));
+        }
+        let length = prost::decode_length_delimiter(&mut message).ok()?;
+        Some((field, message.split_off(..length)?))
+    })
 }
 
 /// Reads a batch.

@@ -94,7 +94,11 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
                 } else {
                     ColdStartMode::Spent
                 },
-                legacy: LegacyRules { shares_by_domain: !quota_mode, ..LegacyRules::default() },
+                legacy: LegacyRules {
+                    shares_by_domain: !quota_mode,
+                    precedes_level_24: shadow,
+                    ..LegacyRules::default()
+                },
                 excess: match number % 4 {
                     2 => Excess::Queue { millis: 300 },
                     3 if shadow => Excess::Allow,

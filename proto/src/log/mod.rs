@@ -19,10 +19,10 @@ mod reply;
 mod reservation;
 mod snapshot;
 
-pub use account::JournalRecord;
+pub use account::{JournalRecord, TopUpRecords};
 pub use batch::{
-    call_field, decode_batch, encode_batch, encode_call, encode_session, peek_timestamp,
-    with_timestamp,
+    call_field, decode_batch, encode_batch, encode_call, encode_session, has_top_up,
+    peek_timestamp, with_timestamp,
 };
 pub use bounds::{
     BATCH_BYTES_MAX, CALLS_MAX, CHARGES_MAX, ITEMS_MAX, RESET_MAX, TEXT_BYTES_MAX, UPDATES_MAX,

@@ -114,6 +114,7 @@ impl From<&Quota> for wire::Quota {
             follows_level_16: quota.itemizes_totals(),
             follows_level_18: is_sliding && !quota.legacy.keeps_undone_debt,
             follows_level_19: is_sliding && !quota.legacy.rounds_debt_times,
+            follows_level_24: !quota.legacy.precedes_level_24,
             overflow: match quota.overflow {
                 Overflow::None => wire::Overflow::None,
                 Overflow::First => wire::Overflow::First,
@@ -163,6 +164,7 @@ impl TryFrom<wire::Quota> for Quota {
             shares_by_domain: !quota.follows_level_5,
             keeps_undone_debt: is_sliding && !quota.follows_level_18,
             rounds_debt_times: is_sliding && !quota.follows_level_19,
+            precedes_level_24: !quota.follows_level_24,
             ..LegacyRules::default()
         };
         let read = Self {

@@ -1,6 +1,7 @@
 //! Write-ahead log records: one per frame, in the order openraft issued them.
 
 use bytes::Bytes;
+use openraft::EntryPayload;
 use prost::Message;
 use tollgate_proto::peer as message;
 
@@ -84,6 +85,15 @@ pub(super) struct HeaderMessage {
 }
 
 impl LogRecord {
+    /// Whether it appends a payment, which every durability syncs before it is acknowledged.
+    pub(super) fn has_top_up(&self) -> bool {
+        let Self::Append(entries) = self else { return false };
+        entries.iter().any(|entry| match &entry.payload {
+            EntryPayload::Normal(data) => tollgate_proto::log::has_top_up(&data.0),
+            EntryPayload::Blank | EntryPayload::Membership(_) => false,
+        })
+    }
+
     pub(super) fn to_message(&self, committed: Option<LogId>) -> RecordMessage {
         let mut encoded =
             RecordMessage { committed: committed.as_ref().map(codec::log_id), ..<_>::default() };

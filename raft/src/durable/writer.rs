@@ -48,7 +48,7 @@ pub(super) struct LogTail {
 /// How a log's files are written.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WriteOptions {
-    /// Whether writes are synced before they are acknowledged.
+    /// Whether all writes are synced before they are acknowledged. Top-ups always are.
     pub(super) is_synced: bool,
     /// Full segment size.
     pub(super) segment_bytes: u64,
@@ -111,12 +111,13 @@ impl SegmentWriter {
         records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
     ) -> io::Result<()> {
         let segments = Arc::clone(&self.segments);
+        let must_sync = self.options.is_synced || records.clone().any(|(it, _)| it.has_top_up());
         segments.health.write(|| {
             // Otherwise the periodic sync checks it.
-            if self.options.is_synced {
+            if must_sync {
                 segments.check_in_place()?;
             }
-            let written = self.write_all(records);
+            let written = self.write_all(records, must_sync);
             // An empty segment is written again in place, so that retries create no files.
             if written.is_err() && self.has_records {
                 segments.mark_failed(self.number);
@@ -139,6 +140,7 @@ impl SegmentWriter {
     fn write_all<'a>(
         &mut self,
         records: impl Iterator<Item = (&'a LogRecord, Option<LogId>)> + Clone,
+        must_sync: bool,
     ) -> io::Result<()> {
         self.encode(records.clone())?;
         let is_full = self.at + self.frames.len() as u64 > self.len
@@ -148,16 +150,21 @@ impl SegmentWriter {
             // A frame's checksum covers its offset.
             self.encode(records.clone())?;
         }
+        // A start stops at the first gap, so the earlier segments and this one's name come first.
+        if must_sync && !self.options.is_synced && self.segments.end().synced.segment < self.number
+        {
+            self.segments.sync()?;
+        }
         if let Some(file) = &self.file {
             file.write_at(&self.frames, self.at)?;
-            if self.options.is_synced {
+            if must_sync {
                 file.sync()?;
             }
         }
         let mut checksum = crc32fast::Hasher::new_with_initial(self.checksum);
         checksum.update(&self.frames);
         let checksum = checksum.finalize();
-        self.set_written(self.at + self.frames.len() as u64, checksum)?;
+        self.set_written(self.at + self.frames.len() as u64, checksum, must_sync)?;
         self.checksum = checksum;
         self.at += self.frames.len() as u64;
         self.has_records = true;
@@ -218,12 +225,12 @@ impl SegmentWriter {
         self.segments.add(Segment { number, last, bytes, checksum: Some(self.checksum), unsynced });
         (self.number, self.file, self.at, self.len) = (number, Some(file), bytes, len);
         self.has_records = false;
-        self.set_written(bytes, self.checksum)
+        self.set_written(bytes, self.checksum, self.options.is_synced)
     }
 
-    fn set_written(&self, offset: u64, checksum: u32) -> io::Result<()> {
+    fn set_written(&self, offset: u64, checksum: u32, is_synced: bool) -> io::Result<()> {
         let written = LogPosition { segment: self.number, offset };
-        self.segments.set_written(written, checksum, self.options.is_synced)
+        self.segments.set_written(written, checksum, is_synced)
     }
 }
 
@@ -267,6 +274,28 @@ mod tests {
         opened.maintenance.closed().await.expect("closed");
         let segments = dir.names().into_iter().filter(|name| name.ends_with(".log"));
         segments.map(|name| dir.content(&name).len() as u64).collect()
+    }
+
+    #[tokio::test]
+    async fn top_up_outlasts_a_power_loss() {
+        // An empty `Batch.calls` with the field `charge`, and one with `top_up`.
+        let charge = [26, 2, 18, 0].repeat(100_000);
+        let top_up = vec![26, 3, 146, 1, 0];
+        for seed in 0..12 {
+            let dir = FaultyDir::default();
+            let mut opened = dir.open(Durability::Os).expect("whole");
+            let last = seed % 4;
+            for index in 0..=last {
+                let data = if index == last { top_up.clone() } else { charge.clone() };
+                let payload = EntryPayload::Normal(Data(data.into()));
+                let entry = Entry { log_id: log_id(1, index), payload };
+                opened.log.blocking_append([entry]).await.expect("appended");
+            }
+            let after = dir.deep_clone();
+            after.lose_power(seed);
+            let reopened = after.open(Durability::Os).expect("whole");
+            assert_eq!(reopened.memory.stats().last, Some(log_id(1, last)), "seed {seed}");
+        }
     }
 
     #[tokio::test]

@@ -155,7 +155,11 @@ impl Proposer {
         if let Some(leadership) = leadership
             && self.group.summary().bounds.is_none()
         {
-            self.propose_internal(leadership, Command::SetBounds(self.capacity.part()), in_flight);
+            self.propose_internal(
+                leadership,
+                Command::SetBounds(self.capacity.part().first()),
+                in_flight,
+            );
         }
     }
 
@@ -199,7 +203,11 @@ impl Proposer {
         }
         let summary = self.group.summary();
         if summary.bounds.is_none() {
-            self.propose_internal(leadership, Command::SetBounds(self.capacity.part()), in_flight);
+            self.propose_internal(
+                leadership,
+                Command::SetBounds(self.capacity.part().first()),
+                in_flight,
+            );
         } else if summary.has_expirable || summary.needs_stamp {
             self.propose_internal(leadership, Command::Tick, in_flight);
         }

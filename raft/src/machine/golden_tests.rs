@@ -6,6 +6,7 @@ mod accounts;
 mod bans;
 mod hex;
 mod since;
+mod store;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,17 @@ use crate::types::{SnapshotMeta, log_id};
 
 const OWNER: GroupRef = GroupRef { cluster: ClusterId(7), group: 1 };
 
+/// The rules of the last level before today's.
+const LEVEL_23: LegacyRules = LegacyRules {
+    shares_by_domain: false,
+    expires_days_by_date: false,
+    has_plain_totals: false,
+    keeps_undone_debt: false,
+    rounds_debt_times: false,
+    has_inexact_refunds: false,
+    precedes_level_24: true,
+};
+
 fn charging(number: u64, charge: Charge) -> ChargeOp {
     let algorithm = match number % 3 {
         0 => Algorithm::FixedWindow,
@@ -56,7 +68,7 @@ fn charging(number: u64, charge: Charge) -> ChargeOp {
                 shares_by_domain: true,
                 keeps_undone_debt: algorithm == Algorithm::SlidingWindow,
                 rounds_debt_times: algorithm == Algorithm::SlidingWindow,
-                ..LegacyRules::default()
+                ..LEVEL_23
             },
             source: QuotaSource::UNKNOWN,
             ..Quota::per_window(10, window)
@@ -133,16 +145,22 @@ fn batches(level: u32) -> Vec<Batch> {
     if level >= since::UNDONE_DEBT {
         calls.extend(undone_debts(time_of(calls.len())).map(Call::new));
     }
-    calls.extend((level >= since::EXACT_DEBT).then(exact_debt));
-    calls.extend(bans::calls(level));
-    calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
-    calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
+    add_recent_calls(level, &mut calls);
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
         calls: vec![call],
     };
     calls.into_iter().enumerate().map(batch).collect()
+}
+
+/// The calls of the levels from 19 on.
+fn add_recent_calls(level: u32, calls: &mut Vec<Call>) {
+    calls.extend((level >= since::EXACT_DEBT).then(exact_debt));
+    calls.extend(bans::calls(level));
+    calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
+    calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
+    calls.extend(store::commands(level).into_iter().map(Call::new));
 }
 
 fn time_of(position: usize) -> Now {
@@ -217,7 +235,7 @@ fn admissions() -> Vec<Command> {
     };
     let debt = |op: ChargeOp| ChargeOp { quota: op.quota.with_overdraft(), ..op };
     let slot = ChargeOp {
-        quota: Quota { source: QuotaSource::UNKNOWN, ..Quota::concurrent(4) },
+        quota: Quota { source: QuotaSource::UNKNOWN, legacy: LEVEL_23, ..Quota::concurrent(4) },
         ..op(1, 1)
     };
     let hold = |op: ChargeOp| HoldOp { name: Some((*op.text).into()), op, is_fixed: true };

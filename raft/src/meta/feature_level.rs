@@ -42,3 +42,7 @@ pub const LEVEL_OF_EXACT_REFUNDS: u32 = 23;
 
 /// The first level at which all members prove the cluster's secret by TLS, and none sends it.
 pub const LEVEL_OF_SECRET_TLS: u32 = 24;
+
+/// The first level at which token buckets refill exactly, a full store evicts its newest counters,
+/// and the IDs of top-ups are kept by time.
+pub const LEVEL_OF_SAFE_COUNTING: u32 = 24;

@@ -78,7 +78,7 @@ impl ClusterSpec {
             invited: BTreeSet::new(),
             level: LEVEL_MIN,
             layout: None,
-            first_keys_max: None,
+            first_keys_max: bounds.is_bounded_by_bytes().then_some(bounds.first().keys_max),
         };
         first.validated()
     }

@@ -168,7 +168,7 @@ impl NodeInner {
         let (groups, dropped) = self.executor.run(move || division.apply(groups, bounds)).await;
         if dropped > 0 {
             backup.losses.push(format!(
-                "{dropped} evictable counters do not fit; raise `counter_store.max_counters`"
+                "{dropped} evictable counters do not fit; raise `counter_store.max_size`"
             ));
         }
         Ok((groups, false))

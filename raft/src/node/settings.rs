@@ -7,7 +7,7 @@ use tollgate_core::command::GroupBounds;
 use tollgate_proto::peer as message;
 
 use super::inner::NodeInner;
-use crate::meta::{ClusterSpec, MEMBERS_MAX, is_valid_name};
+use crate::meta::{ClusterSpec, LEVEL_OF_SAFE_COUNTING, MEMBERS_MAX, is_valid_name};
 
 /// The settings of a node that may change while it runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,9 +84,13 @@ impl Poll {
     pub(super) fn warnings(&self, spec: &ClusterSpec) -> Vec<String> {
         let (replicas, own) = (self.own.replicas, self.own.bounds_of(spec.groups()));
         let has_replicas = replicas.is_none() || replicas == spec.layout().map(|it| it.replicas);
+        // Members of 0.1.4 bound the keys by default, until they are upgraded.
+        let awaits_upgrade = spec.level() < LEVEL_OF_SAFE_COUNTING
+            && own.is_bounded_by_bytes()
+            && own == GroupBounds { keys_max: own.keys_max, ..spec.bounds() };
         let pending = [
             ("`cluster.replicas`", has_replicas, self.dissenter(|it| it.replicas)),
-            ("`counter_store`", own == spec.bounds(), self.dissenter(bounds_in)),
+            ("`counter_store`", own == spec.bounds() || awaits_upgrade, self.dissenter(bounds_in)),
         ];
         let warning = |(key, is_in_effect, dissenter): (&str, bool, Option<&String>)| {
             match dissenter {
@@ -100,7 +104,7 @@ impl Poll {
         };
         let ceiling = (own.keys_max > spec.keys_ceiling()).then(|| {
             format!(
-                "`counter_store.max_counters` is {}, but this cluster can grow to at most {}; \
+                "`counter_store` has room for {} counters, but this cluster can grow to at most {}; \
                  restore a snapshot with more `cluster.groups`",
                 self.own.bounds.keys_max,
                 spec.keys_ceiling() * spec.groups() as usize

@@ -30,10 +30,10 @@ tollgate_runtime::declare_events! {
         /// as in `'/cost' in response.body`.
         pub(crate) COST_FAILED = WARN "cost_failed" [limit, number],
         /// A single node's last run ended before its journal was synced. After a power failure,
-        /// durable counters may lack their last second. Action: Repeat that second's top-ups with
-        /// their IDs.
+        /// durable counters may lack the hits of their last second. They have every acknowledged
+        /// top-up. Action: If you need those hits, take them from the access log.
         pub(crate) COUNTERS_DAMAGED = WARN "counters_damaged" [file, bytes],
-        /// Counters that were saved at the last stop start empty. Durable counters are unaffected.
+        /// Counters that the last run has saved start empty, or lack their latest hits. Durable counters are unaffected.
         /// Action: See `error`.
         pub(crate) COUNTERS_NOT_RESTORED = WARN "counters_not_restored" [file, error],
         /// Durable counters were hit while the clock was ahead, and reset late. Action: Check the
@@ -48,7 +48,8 @@ tollgate_runtime::declare_events! {
         /// A stopping process could not report the costs of its last requests, and has saved them.
         /// Action: Start it again with the same file within seven days.
         pub(crate) COSTS_SAVED = WARN "costs_saved" [number, file],
-        /// A stopping node could not save its counters. Action: Repair the disk.
+        /// A node could not save its counters, while it runs or as it stops. Action: Repair or enlarge
+        /// the disk.
         pub(crate) COUNTERS_NOT_SAVED = ERROR "counters_not_saved" [folder, error],
         /// The durable counters have reached their bound, so requests that need a new one fail.
         /// Action: Raise `counter_store.max_durable_counters`, or run `tollgate counters purge`.

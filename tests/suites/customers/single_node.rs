@@ -69,6 +69,36 @@ async fn kill_loses_no_acknowledged_hit() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn kill_keeps_bans_and_long_windows() -> anyhow::Result<()> {
+    let sections = "limits:
+  banned: {by: [client], rate: 1/s, penalty: {min: 1d}}
+  daily: {by: [client], rate: 1/d}";
+    let mut node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let file = node.dir().join("data/counters/lasting");
+    let wait_saved = async |client: &str| {
+        wait::until("the saved counter", TIMEOUT, async || match std::fs::read(&file) {
+            Ok(bytes) if String::from_utf8_lossy(&bytes).contains(client) => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        })
+        .await
+    };
+    for limit in ["banned", "daily"] {
+        while check(node.http_addr(), [limit, "acme"], 1).await? == 200 {}
+    }
+    // The second save begins after the first has ended, and so after those hits.
+    for marker in ["first-marker", "second-marker"] {
+        check(node.http_addr(), ["daily", marker], 1).await?;
+        wait_saved(marker).await?;
+    }
+    node.kill()?;
+    node.start_again().await?;
+    for limit in ["banned", "daily"] {
+        ensure!(check(node.http_addr(), [limit, "acme"], 1).await? == 429, "{limit}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn restart_keeps_counters_reservations_and_top_ups() -> anyhow::Result<()> {
     let mut node = builder().start().await?;
     let top_up = words("credits add tokens 10 --client acme --id p1");

@@ -69,7 +69,9 @@ async fn host_flood_spares_paying_clients() -> anyhow::Result<()> {
     let first = http::get(edge, "/open", &shop).await?;
     ensure!(first.status == 200, "{first:?}");
     let refused = flood(edge, 0..FLOOD).await?;
-    ensure!(refused > FLOOD / 10, "the ledger is not full: {refused} refused");
+    ensure!(refused == 0, "{refused} newcomers are locked out");
+    let status = node.run_json(&["status"])?;
+    ensure!(status["ledger"]["evicted_over_limit"].as_u64() > Some(500), "not full: {status}");
     // Nor does the flood open a limit that was spent.
     let again = http::get(edge, "/open", &shop).await?;
     ensure!(again.status == 429, "{again:?}");

@@ -35,9 +35,9 @@ const PANELS: &[Panel] = &[
     Panel {
         kind: Stat,
         title: "Counter store usage",
-        description: "Percentage of `counter_store.max_counters` in use on the fullest node.",
+        description: "Percentage of `counter_store.max_size` in use on the fullest node.",
         unit: Ratio,
-        queries: &[("", "max(tollgate_ledger_keys{SCOPE} / tollgate_ledger_keys_max{SCOPE})")],
+        queries: &[("", "max(tollgate_ledger_bytes{SCOPE} / tollgate_ledger_bytes_max{SCOPE})")],
     },
     Panel {
         kind: TimeSeries,

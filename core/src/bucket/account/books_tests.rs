@@ -74,15 +74,32 @@ fn downgrade_makes_no_removal_a_debt() {
 }
 
 #[test]
-fn payment_ids_last_to_the_bound() {
+fn payment_ids_last_ninety_days() {
     let (mut account, quota) = (Account::default(), credits(0));
     let unnamed = |id| Grant { at: noon(31).epoch, ..grant(id, "", 1) };
     account.grants = Grants::new(&Vec::from_iter((1..GRANTS_MAX as u64).map(unnamed)));
     assert_eq!(account.top_up(&quota, &grant(0, "last", 1), noon(32)), Ok(true));
-    assert_eq!(account.top_up(&quota, &grant(1, "first", 1), noon(900)), Ok(false));
-    assert_eq!(account.next_forgotten(), Some(unnamed(1)));
-    account.top_up(&quota, &grant(u64::MAX, "beyond", 1), noon(900)).unwrap();
+    let beyond = grant(u64::MAX, "beyond", 1);
+    let until = noon(121).epoch;
+    assert_eq!(account.top_up(&quota, &beyond, noon(120)), Err(TopUpError::TooManyIds { until }));
+    assert_eq!(account.top_up(&quota, &grant(1, "first", 1), noon(120)), Ok(false));
+    assert_eq!(account.balance(0), 1);
+    let before = account.clone();
+    assert_eq!(account.top_up(&quota, &beyond, noon(121)), Ok(true));
     assert_eq!((account.grants().len(), account.grants()[0].id), (GRANTS_MAX, 2));
+    assert_eq!(account.grant_added_since(&before), account.grants().pop());
+}
+
+#[test]
+fn only_the_latest_top_ups_keep_their_names() {
+    let (mut account, quota) = (Account::default(), credits(0));
+    for id in 0..300 {
+        account.top_up(&quota, &grant(id, &format!("pay-{id}"), 1), noon(31)).unwrap();
+    }
+    for (id, stored) in (0..).zip(account.grants()) {
+        let name = if id < 44 { String::new() } else { format!("pay-{id}") };
+        assert_eq!(stored, Grant { at: noon(31).epoch, ..grant(id, &name, 1) });
+    }
 }
 
 #[test]

@@ -3,15 +3,19 @@
 //! The starting balance pays first, and a hit stays with the credits that have paid it. So a change
 //! of the plan affects only the unspent part of the starting balance.
 
+use std::time::Duration;
+
+use super::grants::NAMED_MAX;
 use super::{Account, Grant, Grants};
 use crate::limit::Quota;
 use crate::time::{Now, Wall};
 
-/// Top-ups whose IDs a counter remembers: more than a hundred a day for 90 days.
-pub const GRANTS_MAX: usize = 10_000;
+/// The time for which a counter remembers the ID of a top-up at least. Payment providers repeat
+/// their events for days, and an operator may replay them after a restore.
+pub const GRANT_KEPT_MIN: Duration = Duration::from_secs(90 * 86_400);
 
-/// The latest top-ups, which also keep their ID as text. Below feature level 16, no others are kept.
-const NAMED_MAX: usize = 256;
+/// The top-ups that a counter takes within that time: more than a hundred a day.
+pub const GRANTS_MAX: usize = 10_000;
 
 /// Why a counter has refused a top-up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +24,11 @@ pub enum TopUpError {
     Conflict,
     /// The counter has unspent credits of [`EXPIRIES_MAX`](super::EXPIRIES_MAX) other expiries.
     TooManyExpiries,
+    /// The counter has had [`GRANTS_MAX`] top-ups within [`GRANT_KEPT_MIN`].
+    TooManyIds {
+        /// When the oldest ID may give way.
+        until: Wall,
+    },
 }
 
 impl Account {
@@ -33,11 +42,17 @@ impl Account {
             self.open_books(quota);
         }
         self.expire(now.epoch);
-        let mut all = self.grants();
-        if let Some(earlier) = all.iter().find(|earlier| earlier.has_id_of(grant)) {
+        if let Some(earlier) = self.grant_with_id_of(grant) {
             let is_same =
                 earlier.hits == grant.hits && earlier.expires.is_some() == grant.expires.is_some();
             return if is_same { Ok(false) } else { Err(TopUpError::Conflict) };
+        }
+        if let Some(oldest) = self.next_forgotten()
+            && let until = oldest.at.plus(GRANT_KEPT_MIN)
+            && now.epoch < until
+            && !quota.legacy.precedes_level_24
+        {
+            return Err(TopUpError::TooManyIds { until });
         }
         let lasting = match grant.expires {
             Some(expires) => self.add_expiring(expires, grant.hits, now.epoch),
@@ -48,12 +63,7 @@ impl Account {
             true => grant.stored(now.epoch),
             false => Grant { name: Box::default(), at: Wall::default(), ..*grant },
         };
-        all.drain(..usize::from(all.len() >= self.grants_max()));
-        all.push(stored);
-        if let Some(older) = all.iter_mut().nth_back(NAMED_MAX) {
-            older.name = Box::default();
-        }
-        self.grants = Grants::new(&all);
+        self.remember(&stored);
         self.advance(quota, now);
         self.limit = Some(quota.limit);
         self.source = quota.source;
@@ -74,9 +84,32 @@ impl Account {
         self.grants.iter().flat_map(|grants| grants.iter()).collect()
     }
 
+    /// The earlier top-up that has the ID of a new one.
+    pub fn grant_with_id_of(&self, new: &Grant) -> Option<Grant> {
+        self.grants.as_ref()?.find(new)
+    }
+
+    /// Adds a top-up to the list of the latest, and leaves the balance as it is.
+    pub fn remember(&mut self, stored: &Grant) {
+        self.grants = Some(Grants::with(self.grants.as_deref(), stored, self.grants_max()));
+    }
+
+    /// The one top-up that it [remembers](Self::remember) beyond those of `before`; `None` if their
+    /// lists differ in another way.
+    pub fn grant_added_since(&self, before: &Self) -> Option<Grant> {
+        let own = self.grants.as_ref()?;
+        let last = own.last()?;
+        let expected = Grants::with(before.grants.as_deref(), &last, self.grants_max());
+        (*own == expected).then_some(last)
+    }
+
     /// The top-up whose ID gives way to the next one.
-    pub fn next_forgotten(&self) -> Option<Grant> {
-        Some(self.grants()).filter(|all| all.len() >= self.grants_max())?.into_iter().next()
+    fn next_forgotten(&self) -> Option<Grant> {
+        let all = self.grants.as_ref()?;
+        if all.count() < self.grants_max() {
+            return None;
+        }
+        all.iter().next()
     }
 
     const fn grants_max(&self) -> usize {

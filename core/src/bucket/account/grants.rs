@@ -11,6 +11,9 @@ use siphasher::sip::SipHasher13;
 use super::history::{read, write};
 use crate::time::{NANOS_PER_SECOND, Wall};
 
+/// The latest top-ups, which also keep their ID as text. Below feature level 16, no others are kept.
+pub(super) const NAMED_MAX: usize = 256;
+
 // The flags below the length of a packed name.
 const HAS_ID: u64 = 1;
 /// Each letter of the name has six bits.
@@ -62,50 +65,70 @@ impl Grant {
 }
 
 impl Grants {
-    /// The shared list; `None` if it is empty. Numbers are the difference to the previous ones.
+    /// The shared list; `None` if it is empty.
     pub fn new(all: &[Grant]) -> Option<Arc<Self>> {
-        let (mut bytes, mut last) = (Vec::new(), Numbers::default());
+        let mut packer = Packer::default();
         for grant in all {
-            let (own, name) = (Numbers::of(grant), &*grant.name);
-            let padding = "A".repeat(name.len().next_multiple_of(4) - name.len());
-            let packed = URL_SAFE_NO_PAD.decode(format!("{name}{padding}")).ok();
-            let since = own.at.wrapping_sub(last.at);
-            let in_seconds = since.is_multiple_of(NANOS_PER_SECOND);
-            let has_id = name.is_empty() || grant.id != id_of(name);
-            let flags = [(HAS_ID, has_id), (IS_PACKED, packed.is_some()), (IN_SECONDS, in_seconds)];
-            let flags: u64 = flags.into_iter().filter(|it| it.1).map(|it| it.0).sum();
-            write((name.len() as u64) << FLAG_BITS | flags, &mut bytes);
-            write(if in_seconds { since / NANOS_PER_SECOND } else { since }, &mut bytes);
-            write(zigzag(own.hits.wrapping_sub(last.hits)), &mut bytes);
-            write(zigzag(own.expires.wrapping_sub(last.expires)), &mut bytes);
-            bytes.extend(grant.id.to_le_bytes().iter().filter(|_| has_id));
-            bytes.extend(packed.as_deref().unwrap_or(name.as_bytes()));
-            last = own;
+            packer.push_grant(grant);
         }
-        (!all.is_empty()).then(|| Arc::new(Self(bytes.as_slice().into())))
+        (!all.is_empty()).then(|| packer.finish())
+    }
+
+    /// The list after one more top-up. It keeps `count_max` of them, and the latest [`NAMED_MAX`]
+    /// with their names.
+    pub(super) fn with(earlier: Option<&Self>, grant: &Grant, count_max: usize) -> Arc<Self> {
+        let mut packer = Packer::default();
+        if let Some(earlier) = earlier {
+            let count = earlier.count();
+            let forgotten = usize::from(count >= count_max);
+            for (at, entry) in earlier.entries().enumerate().skip(forgotten) {
+                if at + NAMED_MAX == count {
+                    packer.push_grant(&Grant { name: Box::default(), ..entry.unpack() });
+                } else {
+                    packer.push(&entry);
+                }
+            }
+        }
+        packer.push_grant(grant);
+        packer.finish()
+    }
+
+    /// The stored top-up that has the ID of a new one.
+    pub(super) fn find(&self, new: &Grant) -> Option<Grant> {
+        let hash_of_name = id_of(&new.name);
+        let may_match =
+            |entry: &Entry<'_>| entry.id.is_none_or(|id| id == new.id || id == hash_of_name);
+        self.entries().filter(may_match).map(|it| it.unpack()).find(|it| it.has_id_of(new))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = Grant> {
-        let (mut bytes, mut last) = (&*self.0, Numbers::default());
+        self.entries().map(|entry| entry.unpack())
+    }
+
+    pub(super) fn last(&self) -> Option<Grant> {
+        Some(self.entries().last()?.unpack())
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.entries().count()
+    }
+
+    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        let mut bytes = &*self.0;
+        let mut numbers = Numbers::default();
         std::iter::from_fn(move || {
             let head = read(&mut bytes)?;
-            let (length, has) = ((head >> FLAG_BITS) as usize, |flag| head & flag != 0);
-            let unit = if has(IN_SECONDS) { NANOS_PER_SECOND } else { 1 };
-            last.at = last.at.wrapping_add(read(&mut bytes)?.wrapping_mul(unit));
-            last.hits = last.hits.wrapping_add(unzigzag(read(&mut bytes)?));
-            last.expires = last.expires.wrapping_add(unzigzag(read(&mut bytes)?));
-            let id = bytes.split_off(..if has(HAS_ID) { size_of::<u64>() } else { 0 })?;
-            let name: Box<str> = match has(IS_PACKED) {
-                true => URL_SAFE_NO_PAD
-                    .encode(bytes.split_off(..length.div_ceil(4) * 3)?)
-                    .get(..length)?
-                    .into(),
-                false => str::from_utf8(bytes.split_off(..length)?).ok()?.into(),
-            };
-            let id = id.first_chunk().map_or_else(|| id_of(&name), |id| u64::from_le_bytes(*id));
-            let expires = last.expires.cast_unsigned().saturating_mul(NANOS_PER_SECOND);
-            let expires = (expires > 0).then(|| Wall::from_nanos(expires));
-            Some(Grant { id, name, hits: last.hits, at: Wall::from_nanos(last.at), expires })
+            let length = (head >> FLAG_BITS) as usize;
+            let is_packed = head & IS_PACKED != 0;
+            let unit = if head & IN_SECONDS != 0 { NANOS_PER_SECOND } else { 1 };
+            numbers.at = numbers.at.wrapping_add(read(&mut bytes)?.wrapping_mul(unit));
+            numbers.hits = numbers.hits.wrapping_add(unzigzag(read(&mut bytes)?));
+            numbers.expires = numbers.expires.wrapping_add(unzigzag(read(&mut bytes)?));
+            let id = bytes.split_off(..if head & HAS_ID != 0 { size_of::<u64>() } else { 0 })?;
+            let id = id.first_chunk().map(|id| u64::from_le_bytes(*id));
+            let name =
+                bytes.split_off(..if is_packed { length.div_ceil(4) * 3 } else { length })?;
+            Some(Entry { numbers, id, name, length, is_packed })
         })
     }
 
@@ -114,8 +137,90 @@ impl Grants {
     }
 }
 
-/// The numbers of one top-up; `expires` is in seconds.
+/// A top-up whose name is still packed, so that reading it allocates nothing.
+struct Entry<'a> {
+    numbers: Numbers,
+    /// `None` if it is the hash of the name.
+    id: Option<u64>,
+    name: &'a [u8],
+    /// The bytes of the unpacked name.
+    length: usize,
+    is_packed: bool,
+}
+
+impl Entry<'_> {
+    fn unpack(&self) -> Grant {
+        let mut name = if self.is_packed {
+            URL_SAFE_NO_PAD.encode(self.name)
+        } else {
+            String::from_utf8_lossy(self.name).into_owned()
+        };
+        name.truncate(self.length);
+        let expires = self.numbers.expires.cast_unsigned().saturating_mul(NANOS_PER_SECOND);
+        Grant {
+            id: self.id.unwrap_or_else(|| id_of(&name)),
+            name: name.into(),
+            hits: self.numbers.hits,
+            at: Wall::from_nanos(self.numbers.at),
+            expires: (expires > 0).then(|| Wall::from_nanos(expires)),
+        }
+    }
+}
+
+/// Writes a list, in which numbers are the difference to the previous ones.
 #[derive(Default)]
+struct Packer {
+    bytes: Vec<u8>,
+    last: Numbers,
+}
+
+impl Packer {
+    fn push_grant(&mut self, grant: &Grant) {
+        let name = &*grant.name;
+        let padding = "A".repeat(name.len().next_multiple_of(4) - name.len());
+        let packed = URL_SAFE_NO_PAD.decode(format!("{name}{padding}")).ok();
+        let has_id = name.is_empty() || grant.id != id_of(name);
+        self.push(&Entry {
+            numbers: Numbers::of(grant),
+            id: has_id.then_some(grant.id),
+            name: packed.as_deref().unwrap_or(name.as_bytes()),
+            length: name.len(),
+            is_packed: packed.is_some(),
+        });
+    }
+
+    fn push(&mut self, entry: &Entry<'_>) {
+        let own = entry.numbers;
+        let mut since = own.at.wrapping_sub(self.last.at);
+        let mut head = (entry.length as u64) << FLAG_BITS;
+        if entry.id.is_some() {
+            head |= HAS_ID;
+        }
+        if entry.is_packed {
+            head |= IS_PACKED;
+        }
+        if since.is_multiple_of(NANOS_PER_SECOND) {
+            head |= IN_SECONDS;
+            since /= NANOS_PER_SECOND;
+        }
+        write(head, &mut self.bytes);
+        write(since, &mut self.bytes);
+        write(zigzag(own.hits.wrapping_sub(self.last.hits)), &mut self.bytes);
+        write(zigzag(own.expires.wrapping_sub(self.last.expires)), &mut self.bytes);
+        if let Some(id) = entry.id {
+            self.bytes.extend(id.to_le_bytes());
+        }
+        self.bytes.extend(entry.name);
+        self.last = own;
+    }
+
+    fn finish(self) -> Arc<Grants> {
+        Arc::new(Grants(self.bytes.into()))
+    }
+}
+
+/// The numbers of one top-up; `expires` is in seconds.
+#[derive(Clone, Copy, Default)]
 struct Numbers {
     at: u64,
     hits: i64,

@@ -35,6 +35,6 @@ impl Account {
 impl Grants {
     /// The accounted size in a counter with plain totals.
     pub(super) fn legacy_bytes(&self) -> usize {
-        PLAIN_GRANT_BYTES * self.iter().count()
+        PLAIN_GRANT_BYTES * self.count()
     }
 }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use thin_vec::ThinVec;
 
-pub use self::credits::{GRANTS_MAX, TopUpError};
+pub use self::credits::{GRANT_KEPT_MIN, GRANTS_MAX, TopUpError};
 pub use self::expiring::{EXPIRIES_MAX, Expiring};
 pub use self::grants::{Grant, Grants};
 pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};

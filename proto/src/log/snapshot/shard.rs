@@ -52,6 +52,7 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
             origin: wire::SlotOrigin::from(slot.origin).into(),
             source: slot.quota.source.0,
             numbers: slot.quota.numbers.map(write_numbers),
+            is_provisional: slot.is_provisional,
         }));
     }
     for hold in snapshot.holds {
@@ -142,6 +143,7 @@ impl ShardBuilder {
             domain: to_u16("slot.domain", record.domain)?,
             fill: fill.map_err(|_| out_of_range)?,
             origin: read_origin(record.origin)?,
+            is_provisional: record.is_provisional,
             quota: AppliedQuota {
                 source: QuotaSource(record.source),
                 numbers: record.numbers.map(read_numbers),

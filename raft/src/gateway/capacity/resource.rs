@@ -6,8 +6,9 @@
 
 /// The store is nearly full if less than this part of it is free.
 const FREE_DIVISOR: usize = 8;
-/// Extra keys for a group that must not evict. The shards of a small store fill unevenly, and the
-/// fullest would evict long before the others.
+/// The keys that a group gets at least while it must not evict. The shards of a tiny store fill so
+/// unevenly that the fullest would evict long before the others. A larger group gets no extra room,
+/// because its shards must know their final bounds to keep room for provisional counters.
 const SLACK_KEYS: usize = 2_048;
 /// The number of keys by which small groups may differ by chance.
 const CHANCE_KEYS: usize = 128;
@@ -31,8 +32,9 @@ impl Resource {
     /// The bound on something that can be evicted.
     pub(super) fn bound(&self) -> usize {
         if self.free() > self.capacity() / FREE_DIVISOR {
-            let slack = self.free().min(SLACK_KEYS * self.per_key);
-            return self.used.fair_share(self.capacity()).saturating_add(slack);
+            let share = self.used.fair_share(self.capacity());
+            let least = (SLACK_KEYS * self.per_key).min(share.saturating_add(self.free()));
+            return share.max(least);
         }
         let share = self.limit_share();
         match self.limits.iter().map(|limit| limit.excess(share)).sum() {

@@ -81,8 +81,12 @@ impl Store {
         self.groups.iter().flat_map(Replica::slots).filter(|slot| slot.domain.0 == limit).count()
     }
 
-    fn reopened(&self) -> u64 {
-        self.groups.iter().map(|group| group.totals().stats.evicted_over_limit).sum()
+    fn stored(&self) -> BTreeSet<Key> {
+        self.groups.iter().flat_map(Replica::slots).map(|slot| slot.key).collect()
+    }
+
+    fn refused(&self) -> u64 {
+        self.groups.iter().map(|group| group.totals().stats.refused).sum()
     }
 
     /// The allocated cells, which take the memory.
@@ -98,7 +102,7 @@ impl Store {
 #[test]
 fn store_with_room_evicts_nobody() {
     let tiny = GroupBounds { keys_max: 334, ..BY_KEYS };
-    for (part, keys) in [(BY_KEYS, 20_000), (BY_BYTES, 20_000), (tiny, 600)] {
+    for (part, keys) in [(BY_KEYS, 17_000), (BY_BYTES, 17_000), (tiny, 600)] {
         for groups in [&[1][..], &[0, 2], &[0, 0, 0, 1], &[0, 1, 2]] {
             let mut store = Store::new(part);
             store.add(groups, keys, AMPLE);
@@ -164,7 +168,7 @@ fn small_shards_spare_a_small_limit() {
 fn new_limit_gets_its_share() {
     for case in cases() {
         let ((groups, flooded, flood), mut store) = (case, Store::new(BY_KEYS));
-        store.add(flooded, 26_000, flood);
+        store.add(flooded, 40_000, flood);
         store.add(groups, 7_000, EXHAUSTED);
         assert_eq!(store.keys_of(EXHAUSTED), 7_000, "{case:?}");
         assert!(store.keys() <= KEYS_MAX, "{case:?}: {}", store.keys());
@@ -172,32 +176,35 @@ fn new_limit_gets_its_share() {
 }
 
 #[test]
-fn two_floods_settle_at_equal_shares() {
+fn two_floods_keep_the_bounds_and_lock_nobody_out() {
     for case in cases() {
         let ((groups, flooded, flood), mut store) = (case, Store::new(BY_KEYS));
         store.add(groups, 20_000, EXHAUSTED);
-        let mut reopened = [0; 2];
-        for (count, rounds) in reopened.iter_mut().zip([100, 20]) {
-            for _ in 0..rounds {
-                store.add(flooded, 300, flood);
-                store.add(groups, 300, EXHAUSTED);
-            }
-            *count = store.reopened();
+        for _ in 0..60 {
+            store.add(flooded, 300, flood);
+            store.add(groups, 300, EXHAUSTED);
         }
         let shares = [EXHAUSTED, flood].map(|limit| store.keys_of(limit));
-        assert!(shares.iter().all(|keys| *keys > 11_000), "{case:?}: {shares:?}");
-        assert!(store.keys() <= KEYS_MAX, "{case:?}: {shares:?}");
-        assert!(reopened[1] - reopened[0] < 100, "{case:?}: {reopened:?}");
+        assert!(shares[0] > 11_000 && shares[1] > 1_000, "{case:?}: {shares:?}");
+        assert!(store.keys() <= KEYS_MAX + 240, "{case:?}: {shares:?}");
+        assert_eq!(store.refused(), 0, "{case:?}");
     }
 }
 
 #[test]
-fn lone_flood_keeps_bounds_and_counters() {
+fn flood_spares_the_counters_before_it() {
     for groups in [&[0][..], &[0, 1], &[0, 1, 2]] {
-        let mut store = Store::new(BY_KEYS);
-        store.add(groups, 40_000, EXHAUSTED);
-        assert!(store.keys() <= KEYS_MAX, "{groups:?}: {}", store.keys());
-        assert_eq!(store.reopened(), 0, "{groups:?}");
+        for flood in [EXHAUSTED, ALSO_EXHAUSTED, AMPLE] {
+            let mut store = Store::new(BY_KEYS);
+            store.add(groups, 15_000, EXHAUSTED);
+            let earlier = store.stored();
+            store.add(groups, 30_000, flood);
+            assert!(store.keys() <= KEYS_MAX, "{groups:?} {flood}: {}", store.keys());
+            // Shards of a hundred keys fill so unevenly that a trim can reach beyond the provisional.
+            let lost = earlier.difference(&store.stored()).count();
+            assert!(lost <= 30, "{groups:?} {flood}: {lost}");
+            assert_eq!(store.refused(), 0, "{groups:?} {flood}");
+        }
     }
 }
 
@@ -210,12 +217,10 @@ fn limit_in_one_group_weighs_less() {
 }
 
 #[test]
-fn even_flood_reopens_no_counter() {
+fn smallest_store_locks_nobody_out() {
     let mut store = Store::new(GroupBounds { keys_max: 334, ..BY_KEYS });
     store.add(&[0, 1, 2], 5_000, EXHAUSTED);
-    for stats in store.groups.iter().map(|group| group.totals().stats) {
-        assert!(stats.refused > 0 && stats.evicted_over_limit == 0, "{stats:?}");
-    }
+    assert_eq!(store.refused(), 0);
     // A smaller limit still finds room in shards that are beyond their bounds.
     store.add(&[0], 10, AMPLE);
     assert_eq!(store.groups[0].slots().filter(|slot| slot.domain.0 == AMPLE).count(), 10);

@@ -12,7 +12,7 @@ pub(super) fn commands(level: u32) -> Vec<Command> {
         expires_days_by_date: level < since::OLD_DAYS,
         has_plain_totals: level < since::BOOKS,
         has_inexact_refunds: true,
-        ..LegacyRules::default()
+        ..LEVEL_23
     };
     let period =
         Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
@@ -174,7 +174,7 @@ pub(super) fn exact_refund(level: u32, charged_at: Now) -> Vec<Call> {
         return Vec::new();
     };
     let key = Key::from_halves(61, 61);
-    let quota = Quota { legacy: LegacyRules::default(), ..op.quota };
+    let quota = Quota { legacy: LEVEL_23, ..op.quota };
     let op = |charge| ChargeOp { key, quota, charge, ..(*op).clone() };
     let charge = |it| Command::Charge { charges: vec![op(it)], atomicity: Atomicity::All };
     let expires = Some(Wall::from_nanos(1_800_000_000_000_000_000));

@@ -164,8 +164,8 @@ pub struct CreditsRequest {
     pub values: BTreeMap<String, String>,
     /// The credits to add; negative to remove some. Required.
     pub amount: i64,
-    /// Names this change, such as a payment's ID. A counter applies it once, and remembers its last
-    /// 10,000 IDs. Required.
+    /// Names this change, such as a payment's ID. A counter applies it once, and remembers it for at
+    /// least 90 days. Required.
     pub id: String,
     /// When the unspent credits expire: a duration such as `90d`, a date, which starts in UTC, or an
     /// RFC 3339 time. A removal with such a time takes those credits first.

@@ -2,13 +2,12 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use tollgate_admin_api::op::{self, CreditsRequest};
 use tollgate_admin_api::view::CreditsChanged;
 use tollgate_auth::{LimitAttribute, RouteLimit};
 use tollgate_config::excerpt;
-use tollgate_core::bucket::{Account, EXPIRIES_MAX, GRANTS_MAX, Grant, TopUpError};
+use tollgate_core::bucket::{Account, EXPIRIES_MAX, GRANT_KEPT_MIN, GRANTS_MAX, Grant, TopUpError};
 use tollgate_core::descriptor::{Descriptor, HITS_MAX, Request};
 use tollgate_core::limit::{NAMED_DOMAIN, Quota};
 use tollgate_core::plan::Operation;
@@ -26,9 +25,6 @@ use crate::keys::quote;
 use crate::keys::request::text;
 use crate::request::{Call, Handle, Write};
 use crate::warnings;
-
-/// The time for which a billing backend may repeat a top-up.
-const ID_KEPT_MIN: Duration = Duration::from_secs(90 * 86_400);
 
 impl Handle<op::ChangeCredits> for ClientHandler<'_> {
     async fn handle(self, op: op::ChangeCredits, call: &Call) -> ApiResult<CreditsChanged> {
@@ -62,7 +58,7 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
             let applied = self.apply_top_up(write, &operation, &label, &grant).await;
             balance = applied.map_err(|error| top_up_error(error, &grant.name))?;
         }
-        let first = account.grants().into_iter().find(|it| it.has_id_of(&grant));
+        let first = account.grant_with_id_of(&grant);
         if let Some(client) = client.filter(|_| !write.dry_run && !balance.is_repeated) {
             let detail =
                 format!("{limit} {amount:+} {} balance={}", describe(&grant), balance.hits);
@@ -75,7 +71,6 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
             self.registry.note_in_trail(client, &entry).await;
         }
         let stranger = client.and_then(|client| self.warn_of_stranger(client));
-        let forgotten = self.warn_of_forgotten_id(&account).filter(|_| !balance.is_repeated);
         Ok(CreditsChanged {
             key: format_key(operation.key),
             limit,
@@ -84,7 +79,7 @@ impl Handle<op::ChangeCredits> for ClientHandler<'_> {
             expires_at: first.map_or(grant.expires, |it| it.expires).map(rfc3339),
             balance: balance.hits,
             repeated: balance.is_repeated,
-            warnings: stranger.into_iter().chain(forgotten).collect(),
+            warnings: Vec::from_iter(stranger),
             dry_run: write.dry_run,
         })
     }
@@ -124,6 +119,13 @@ impl ClientHandler<'_> {
                 "this counter has unspent credits that expire at {EXPIRIES_MAX} different times; \
                  use one of those times, such as the end of a month"
             ))),
+            Err(TopUpError::TooManyIds { until }) => Err(ApiError::conflict(format!(
+                "this counter has had {GRANTS_MAX} top-ups within {} days, and has no room for \
+                 another ID until {}; add credits in larger steps, and book usage with checks \
+                 instead of negative amounts",
+                GRANT_KEPT_MIN.as_secs() / 86_400,
+                rfc3339(until)
+            ))),
         }
     }
 
@@ -146,16 +148,6 @@ impl ClientHandler<'_> {
         let quota = quotas::Caller { tier: None, keys }.quota(active, operation, applied);
         // An unlimited tier has no balance, so show the one that the client has without it.
         limit.quota.filter(|_| quota.is_unlimited()).map_or(quota, |it| quota.with_numbers_of(it))
-    }
-
-    fn warn_of_forgotten_id(&self, account: &Account) -> Option<String> {
-        let age = self.decider.now().epoch.since(account.next_forgotten()?.at);
-        (age < ID_KEPT_MIN).then(|| {
-            format!(
-                "this counter has had {GRANTS_MAX} top-ups within 90 days, and forgets the IDs of \
-                 earlier ones; do not repeat those, and add credits in larger steps"
-            )
-        })
     }
 
     async fn apply_top_up(

@@ -1,5 +1,6 @@
 //! Finds labels by a text whose `key=value` words may be spelled as a client sent them.
 
+use tollgate_core::address::{self, IP_KEY};
 use tollgate_core::limit::NAMED_KEY;
 use tollgate_service::snapshot::ActiveConfig;
 
@@ -29,6 +30,11 @@ impl<'a> LabelText<'a> {
                     return Some(format!("{key}{}", limit.stored_name()));
                 }
                 let (key, value) = word.split_once('=')?;
+                if key == IP_KEY
+                    && let Ok(address) = value.parse()
+                {
+                    return Some(format!("{key}={}", address::counted(address)));
+                }
                 Some(format!("{key}={}", sources.respell(&limit.name, key, value)?))
             };
             let words =

@@ -113,9 +113,8 @@ pub(crate) struct RawLimit {
     pub(crate) overdraft: bool,
     /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
     ///
-    /// A token bucket rounds its rate down by up to 0.1% at a million hits a second, 10% at 100
-    /// million, and 50% above. A sliding window is exact up to a limit of 128, and above that
-    /// allows up to 1.6% fewer hits. Neither counts denied hits.
+    /// A token bucket is exact at every rate. A sliding window is exact up to a limit of 128, and
+    /// above that allows up to 1.6% fewer hits. Neither counts denied hits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawAlgorithm"))]
     pub(crate) algorithm: Option<RawAlgorithm>,

@@ -278,8 +278,8 @@ pub(super) struct RawBounds {
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RawLedger {
-    /// Maximum number of counters. Default: 1000000.
-    pub(super) max_counters: Integer<1_000, 1_000_000_000, 1_000_000>,
+    /// Maximum number of counters. Default: as many as fit into `max_size`.
+    pub(super) max_counters: Option<Integer<1_000, 1_000_000_000>>,
     /// Maximum memory for counters and their labels. Default: 512MiB.
     pub(super) max_size: Size<{ 1 << 20 }, { 1 << 40 }, { 512 << 20 }>,
     /// Maximum number of calendar, credit and metered counters, which are never evicted. Further

@@ -51,6 +51,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tollgate_core::command::GroupBounds;
 use tollgate_core::decision::Modes;
 use tollgate_proto::ratelimit::HeaderNames;
 
@@ -253,10 +254,15 @@ fn ledger(root: &Field<'_>, raw: &raw::RawLedger) -> Ledger {
     let percent =
         section.key("anonymous_reservations_percent").integer(raw.anonymous_reservations_percent);
     let hold_max = section.key("max_anonymous_hold").duration(raw.max_anonymous_hold);
+    let bytes_max = section.key("max_size").size(raw.max_size);
+    let keys_max = match raw.max_counters {
+        Some(max_counters) => section.key("max_counters").integer(max_counters),
+        None => GroupBounds::keys_within(bytes_max),
+    };
     Ledger {
         anonymous: OriginBounds { percent: u8::try_from(percent).unwrap_or(100), hold_max },
-        keys_max: section.key("max_counters").integer(raw.max_counters),
-        bytes_max: section.key("max_size").size(raw.max_size),
+        keys_max,
+        bytes_max,
         durable_max: section.key("max_durable_counters").integer(raw.max_durable_counters),
         reservations_max: section.key("max_reservations").integer(raw.max_reservations),
     }

@@ -66,7 +66,11 @@ impl Decider {
     ) -> Result<Balance, DecideError> {
         let op = Box::new(operation.to_charge_op(self.secret()));
         match self.execute(Command::TopUp { op, grant }, CallOptions::default()).await?.reply {
-            Reply::ToppedUp(balance) => Ok(balance),
+            Reply::ToppedUp(balance) => {
+                // Also for a repeated ID, whose first call may have ended before its sync.
+                self.ledger.sync_journal().await?;
+                Ok(balance)
+            }
             _ => Err(DecideError::Internal),
         }
     }

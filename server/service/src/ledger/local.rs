@@ -65,8 +65,8 @@ impl LocalLedger {
     /// An empty ledger that holds at most `bounds`, divided evenly over its shards, and begins now:
     /// what was spent before is forgotten.
     pub fn new(bounds: ShardBounds, now: Now) -> Self {
-        // Half full shards leave room for an uneven spread.
-        let needed = bounds.keys_max.div_ceil(Shard::KEYS_MAX / 2);
+        // The last quarter of a shard's positions is for an uneven spread.
+        let needed = bounds.keys_max.div_ceil(Shard::KEYS_MAX / 4 * 3);
         let count = needed.clamp(SHARDS_USUAL, SHARDS_MAX).next_power_of_two();
         let fitting =
             (bounds.keys_max / SHARD_MIN.keys_max).min(bounds.bytes_max / SHARD_MIN.bytes_max);

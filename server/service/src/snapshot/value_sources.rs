@@ -1,5 +1,6 @@
 //! Spells the values that callers and operators name as routes count them, so that the same values
-//! reach the same counter. A limit that no route uses takes its values literally.
+//! reach the same counter. A limit that no route uses takes its values literally, except that the core
+//! counts every [address](tollgate_core::address) of the key `ip` alike.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use crate::declare_metrics;
 declare_metrics! {
     /// Counter store information in labels. Always 1; absent on a standalone edge.
     LEDGER_INFO: Gauge = "tollgate_ledger_info" { kind: "`local` (single node), `replicated` (cluster)" };
-    /// The value of `counter_store.max_counters`.
+    /// The value of `counter_store.max_counters`, or more counters than `max_size` holds.
     KEYS_MAX: Gauge = "tollgate_ledger_keys_max";
     /// The value of `counter_store.max_size`.
     BYTES_MAX: Gauge = "tollgate_ledger_bytes_max";

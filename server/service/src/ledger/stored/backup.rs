@@ -18,7 +18,7 @@ use crate::ledger::{Ledger, LocalLedger};
 /// Counters in one chunk. Copying that many holds a shard's lock for some microseconds.
 const PART_COUNTERS: usize = 64;
 
-/// Fewer bytes than any counter has in the file `saved`.
+/// Fewer bytes than any counter has in the files `saved` and `lasting`.
 const SAVED_BYTES_MIN: u64 = 32;
 
 impl Ledger {
@@ -100,8 +100,9 @@ impl StoredCounters {
         clock: Arc<dyn Clock>,
         tolerance: Tolerance,
     ) -> io::Result<Option<NodeCounters>> {
-        let saved = fs::metadata(data_dir.join(Self::DIR).join(saved::NAME));
-        let bounds = shard_bounds(saved.map_or(0, |it| it.len() / SAVED_BYTES_MIN) as usize);
+        let bytes_of = |name| fs::metadata(data_dir.join(Self::DIR).join(name)).map(|it| it.len());
+        let bytes = bytes_of(saved::NAME).or_else(|_| bytes_of(super::lasting::NAME)).unwrap_or(0);
+        let bounds = shard_bounds((bytes / SAVED_BYTES_MIN) as usize);
         let Some(stored) = Self::read(data_dir, bounds, clock, tolerance)? else { return Ok(None) };
         let Some(local) = stored.ledger.local() else { return Ok(None) };
         let now = stored.ledger.local_now();

@@ -14,13 +14,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, MutexGuard};
 use tollgate_core::bill::BillKind;
 use tollgate_core::store::Accounts;
-use tollgate_proto::log::JournalRecord;
+use tollgate_proto::log::{JournalRecord, TopUpRecords};
 use tollgate_raft::durable::{FileWatch, LogEnd, TailWatch, available_bytes, log_allowance};
 use tollgate_runtime::private_fs;
 
 use super::end::{END, END_COPY, FileEnd, JournalEnd, RECORDS_DIR, RecordsEnd, this_boot};
 use super::frames::{self, Extent};
 use super::inventory::{Inventory, journal_path, list_journals};
+use super::journal_writer::Writer;
 use crate::events::{self, log};
 use crate::ledger::LocalLedger;
 
@@ -48,22 +49,13 @@ pub(in crate::ledger) struct Journal {
     tails: Mutex<TailWatch>,
 }
 
-#[derive(Default)]
-struct Writer {
-    /// `None` after a failure, because the file then lacks a change.
-    file: Option<Arc<File>>,
-    /// The file before it, until that is synced.
-    previous: Option<Arc<File>>,
-    end: JournalEnd,
-    /// The file `end` and its copy; empty while a start would not read `file`.
-    end_files: Arc<[File]>,
-    end_watch: Option<FileWatch>,
-    /// The revision of `end` that is on the disk.
-    synced_revision: u64,
-    /// The file's bytes at the end of its compaction.
-    compacted: u64,
-    fault: Option<String>,
-    buffer: Vec<u8>,
+/// What a record may leave out.
+#[derive(Clone, Copy)]
+struct Partial {
+    /// Whether it may build on the file before: a power loss can cut that file's unsynced tail, and
+    /// still leave this one.
+    is_base_synced: bool,
+    top_ups: TopUpRecords,
 }
 
 impl Journal {
@@ -73,7 +65,11 @@ impl Journal {
         only_file: Option<FileEnd>,
         ledger: &LocalLedger,
     ) -> Self {
-        ledger.shards.iter().for_each(|shard| shard.lock().accounts_mut().track_changes());
+        for shard in &ledger.shards {
+            let mut shard = shard.lock();
+            shard.accounts_mut().track_changes();
+            shard.track_lasting();
+        }
         let end = JournalEnd {
             secret: files.secret.unwrap_or_default(),
             revision: files.end.map_or(0, |end| end.revision),
@@ -117,17 +113,34 @@ impl Journal {
         records: &[u8],
         shards: impl IntoIterator<Item = &'a mut Accounts>,
     ) {
-        self.append(|buffer, is_base_synced| {
+        self.append(|buffer, Partial { is_base_synced, top_ups }| {
             buffer.extend(records);
             for accounts in shards {
                 accounts.take_changes(|key, before, after| {
                     let before = before.filter(|_| is_base_synced);
                     frames::push(buffer, |buffer| {
-                        JournalRecord::encode(key, before, after, buffer);
+                        JournalRecord::encode(key, before, after, top_ups, buffer);
                     });
                 });
             }
         });
+    }
+
+    /// Sets how the next top-ups are written.
+    pub(super) fn record_top_ups(&self, top_ups: TopUpRecords) {
+        self.writer.lock().top_ups = top_ups;
+    }
+
+    /// Flushes the changes so far to the disk, and returns whether that has worked. It leaves the
+    /// file `end` to the next [`Self::sync`], because a start also reads the records beyond it.
+    pub(super) fn sync_changes(&self) -> bool {
+        let writer = self.writer.lock();
+        let files = [writer.previous.clone(), writer.file.clone()];
+        drop(writer);
+        if let Err(error) = files.iter().flatten().try_for_each(|file| file.sync_data()) {
+            self.fail(&mut self.writer.lock(), &error);
+        }
+        !self.has_fault()
     }
 
     /// Flushes the file to the disk, and compacts it if it has grown or failed.
@@ -167,11 +180,12 @@ impl Journal {
         if writer.synced_revision == writer.end.revision {
             return Ok(());
         }
-        let previous = writer.previous.take();
+        let previous = writer.previous.clone();
         let written = writer.end.current.written;
         MutexGuard::unlocked(&mut writer, || {
             previous.iter().chain([&file]).try_for_each(|file| file.sync_data())
         })?;
+        writer.previous = None;
         writer.update_end(|end| {
             end.previous.synced = end.previous.written;
             end.current.synced = written;
@@ -262,10 +276,10 @@ impl Journal {
             let (mut after, mut is_copied) = (None, false);
             while !is_copied {
                 let (shard, mut count) = (shard.lock(), 0);
-                self.append(|buffer, _| {
+                self.append(|buffer, Partial { top_ups, .. }| {
                     for (key, counter) in shard.accounts().iter_after(after).take(COPIED_PER_LOCK) {
                         frames::push(buffer, |it| {
-                            JournalRecord::encode(key, None, Some(counter), it);
+                            JournalRecord::encode(key, None, Some(counter), top_ups, it);
                         });
                         (after, count) = (Some(key), count + 1);
                     }
@@ -331,13 +345,11 @@ impl Journal {
         older.try_for_each(|number| fs::remove_file(journal_path(&self.dir, number)))
     }
 
-    /// Tells `write` whether a record may build on the file before: a power loss can cut that
-    /// file's unsynced tail, and still leave this one.
-    fn append(&self, write: impl FnOnce(&mut Vec<u8>, bool)) {
+    fn append(&self, write: impl FnOnce(&mut Vec<u8>, Partial)) {
         let writer = &mut *self.writer.lock();
         writer.buffer.clear();
-        let previous = &writer.end.previous;
-        write(&mut writer.buffer, previous.synced == previous.written);
+        let is_base_synced = writer.end.previous.synced == writer.end.previous.written;
+        write(&mut writer.buffer, Partial { is_base_synced, top_ups: writer.top_ups });
         if let Err(error) = writer.write_buffer() {
             self.fail(writer, &error);
         }
@@ -363,28 +375,6 @@ impl Journal {
 impl fmt::Debug for Journal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Journal").field("dir", &self.dir).finish_non_exhaustive()
-    }
-}
-
-impl Writer {
-    fn file(&self) -> io::Result<Arc<File>> {
-        self.file.clone().ok_or_else(|| io::Error::other(self.fault.clone().unwrap_or_default()))
-    }
-
-    fn write_buffer(&mut self) -> io::Result<()> {
-        let Some(mut file) = self.file.as_deref().filter(|_| !self.buffer.is_empty()) else {
-            return Ok(());
-        };
-        file.write_all(&self.buffer)?;
-        let mut written = self.end.current.written;
-        written.extend(&self.buffer);
-        self.update_end(|end| end.current.written = written)
-    }
-
-    fn update_end(&mut self, change: impl FnOnce(&mut JournalEnd)) -> io::Result<()> {
-        change(&mut self.end);
-        self.end.revision += 1;
-        self.end_files.first().map_or(Ok(()), |file| self.end.write(file))
     }
 }
 

@@ -3,6 +3,7 @@
 //! ```text
 //! counters/secret      the secret of the keys' hash
 //! counters/journal-N   every change of a durable counter, and the requests that may change it
+//! counters/lasting     bans and long windows, as of the last second
 //! counters/saved       all other counters, between an orderly stop and the next start
 //! counters/keys-N      the idempotency keys of the last seconds
 //! counters/end         what those files hold at least
@@ -17,7 +18,9 @@ mod end;
 mod frames;
 mod inventory;
 mod journal;
+mod journal_writer;
 mod key_log;
+mod lasting;
 mod replay;
 mod saved;
 #[cfg(test)]
@@ -33,15 +36,19 @@ use std::time::Duration;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::{DurableCounter, Shard, ShardBounds};
 use tollgate_core::time::{Clock, LogClock, Wall};
+use tollgate_proto::log::TopUpRecords;
 use tollgate_raft::durable::{DirLock, SYNC_INTERVAL, Tolerance, create_dir_synced, write_atomic};
+use tollgate_raft::meta::LEVEL_OF_SAFE_COUNTING;
 
 use self::inventory::{Inventory, SECRET};
 pub(super) use self::journal::Journal;
 pub(crate) use self::key_log::{KeyLog, KeyState};
+use self::lasting::LastingFile;
 use self::replay::{Replayed, replay};
 use super::decisions::LocalDecisions;
-use super::{Backend, Fallback, Ledger, LocalLedger};
+use super::{Backend, Fallback, Ledger, LedgerError, LocalLedger};
 use crate::events::{self, log};
+use tollgate_raft::snapshot::BlockingExecutor;
 
 /// A ledger that was read from a data directory.
 pub struct StoredCounters {
@@ -53,11 +60,11 @@ pub struct StoredCounters {
     pub losses: Vec<String>,
 }
 
-/// The thread that flushes and compacts a ledger's files. Dropping it saves all counters, so no
+/// The threads that flush and compact a ledger's files. Dropping them saves all counters, so no
 /// request may be in flight then.
 pub struct CounterFiles {
-    stop: mpsc::Sender<()>,
-    thread: Option<JoinHandle<()>>,
+    stops: Vec<mpsc::Sender<()>>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 impl StoredCounters {
@@ -142,7 +149,9 @@ impl StoredCounters {
         let (monotonic, wall) = (clock.monotonic(), clock.wall());
         let saved = saved::load(&files, bounds, wall);
         let is_restored = saved.is_some();
-        let (mut local, time) = match saved {
+        let restored = saved.or_else(|| lasting::load(&files.dir, bounds, wall));
+        let continues_time = restored.is_some();
+        let (mut local, time) = match restored {
             Some((local, now)) => (local, LogClock::resume(now, Duration::ZERO, monotonic)),
             None => {
                 let time = LogClock::new(monotonic, wall);
@@ -155,6 +164,10 @@ impl StoredCounters {
             admissions::restore(&files, open, &local, time.now(monotonic));
         }
         local.journal = accept(&files, &replayed, &local)?;
+        if local.journal.is_some() && !continues_time {
+            // The first rewrite replaces a file that cannot be removed now.
+            let _ = lasting::remove(&files.dir);
+        }
         // The secret stays, so the numbers of reservations must not repeat.
         local.next_id = AtomicU64::new(time.now(monotonic).log.as_nanos());
         let secret = KeySecret::new(files.secret.unwrap_or_default());
@@ -175,44 +188,78 @@ impl StoredCounters {
         self.ledger.secret
     }
 
+    /// Lets the files use the formats of this feature level, which earlier versions cannot read.
+    pub fn use_level(&self, level: u32) {
+        if let Some((_, journal)) = self.ledger.journal()
+            && level >= LEVEL_OF_SAFE_COUNTING
+        {
+            journal.record_top_ups(TopUpRecords::Single);
+        }
+    }
+
     /// Starts to maintain the files.
     ///
     /// # Errors
     /// The system refuses a thread.
     pub fn maintain(&self) -> io::Result<CounterFiles> {
-        let ((stop, stopped), ledger, dir) =
-            (mpsc::channel(), Arc::clone(&self.ledger), self.dir.clone());
-        let run = move || {
-            let Some((local, journal)) = ledger.journal() else { return };
-            journal.maintain(local);
-            while stopped.recv_timeout(SYNC_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
-                journal.maintain(local);
+        let mut files = CounterFiles { stops: Vec::new(), threads: Vec::new() };
+        files.spawn("counters", self, maintain_journal)?;
+        // Rewriting millions of counters must not delay the journal's syncs.
+        files.spawn("lasting", self, |dir, ledger, stopped| {
+            if let Some(local) = ledger.local() {
+                LastingFile::open(dir, ledger, local).run(stopped);
             }
-            journal.check_file();
-            if journal.has_fault() {
-                journal.maintain(local);
-            }
-            let saved = journal.sync().and_then(|()| saved::write(&dir, local, ledger.local_now()));
-            if let Err(error) = saved.and_then(|saved| journal.close(saved)) {
-                log!(events::COUNTERS_NOT_SAVED, folder = %dir.display(), %error, "cannot save the counters");
-            }
-        };
-        Ok(CounterFiles {
-            stop,
-            thread: Some(std::thread::Builder::new().name("counters".into()).spawn(run)?),
-        })
+        })?;
+        Ok(files)
+    }
+}
+
+/// Syncs and compacts the journal until the sender of `stopped` is dropped, and then saves the other
+/// counters.
+fn maintain_journal(dir: &Path, ledger: &Ledger, stopped: &mpsc::Receiver<()>) {
+    let Some((local, journal)) = ledger.journal() else { return };
+    journal.maintain(local);
+    while stopped.recv_timeout(SYNC_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+        journal.maintain(local);
+    }
+    journal.check_file();
+    if journal.has_fault() {
+        journal.maintain(local);
+    }
+    let saved = journal.sync().and_then(|()| saved::write(dir, local, ledger.local_now()));
+    if let Err(error) = saved.and_then(|saved| journal.close(saved)) {
+        log!(events::COUNTERS_NOT_SAVED, folder = %dir.display(), %error, "cannot save the counters");
+    }
+}
+
+impl CounterFiles {
+    fn spawn(
+        &mut self,
+        name: &str,
+        stored: &StoredCounters,
+        run: fn(&Path, &Ledger, &mpsc::Receiver<()>),
+    ) -> io::Result<()> {
+        let (stop, stopped) = mpsc::channel();
+        let ledger = Arc::clone(&stored.ledger);
+        let dir = stored.dir.clone();
+        let thread = std::thread::Builder::new().name(name.into());
+        self.threads.push(thread.spawn(move || run(&dir, &ledger, &stopped))?);
+        self.stops.push(stop);
+        Ok(())
     }
 }
 
 impl Drop for CounterFiles {
     fn drop(&mut self) {
-        let _ = self.stop.send(());
-        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            log!(
-                events::COUNTERS_NOT_SAVED,
-                error = "its thread panicked",
-                "cannot save the counters"
-            );
+        self.stops.clear();
+        for thread in self.threads.drain(..) {
+            if thread.join().is_err() {
+                log!(
+                    events::COUNTERS_NOT_SAVED,
+                    error = "its thread panicked",
+                    "cannot save the counters"
+                );
+            }
         }
     }
 }
@@ -221,6 +268,19 @@ impl Ledger {
     /// Why a single node cannot write its durable counters.
     pub fn disk_fault(&self) -> Option<String> {
         self.journal()?.1.fault()
+    }
+
+    /// Returns when a single node's acknowledged changes would survive a power failure.
+    pub(crate) async fn sync_journal(self: &Arc<Self>) -> Result<(), LedgerError> {
+        if self.journal().is_none() {
+            return Ok(());
+        }
+        let ledger = Arc::clone(self);
+        let sync = move || ledger.journal().is_some_and(|(_, journal)| journal.sync_changes());
+        match BlockingExecutor::ThreadPool.run(sync).await {
+            true => Ok(()),
+            false => Err(LedgerError::DiskFault),
+        }
     }
 
     pub(crate) fn has_disk_fault(&self) -> bool {
@@ -256,7 +316,7 @@ fn warn_of_lost_tails(files: &Inventory, replayed: &Replayed) {
             file = %path.display(),
             bytes,
             "the last run ended before its journal was synced; after a power loss, durable \
-             counters may lack the changes of its last second"
+             counters may lack the hits of its last second"
         );
     };
     for (path, bytes) in &replayed.tails {

@@ -79,7 +79,7 @@ pub(super) fn load(
             events::COUNTERS_NOT_RESTORED,
             file = %path.display(),
             %error,
-            "cannot restore the counters of the last run; only durable counters keep their hits"
+            "cannot restore the counters of the last stop; short windows start over, as after a crash"
         );
     });
     restored.ok()
@@ -102,11 +102,7 @@ fn read(
     let damaged = || io::Error::other("the file is damaged, or not from the last run");
     let mut reader = Reader::open(path, PART_BYTES_MAX)?;
     let [stopped, started] = reader.next_record()?.and_then(read_times).ok_or_else(damaged)?;
-    if stopped.epoch.since(wall) > CLOCK_BACK_MAX {
-        return Err(io::Error::other("the clock went back by more than an hour"));
-    }
-    let passed = wall.since(stopped.epoch);
-    let now = Now { log: stopped.log.plus(passed), epoch: stopped.epoch.plus(passed) };
+    let now = resume(stopped, wall)?;
     let mut ledger = LocalLedger::new(bounds, started);
     let mut reservations = Vec::new();
     let mut refused = 0;
@@ -120,12 +116,20 @@ fn read(
         return Err(damaged());
     }
     if refused > 0 {
-        let error = format!("{refused} counters do not fit; raise `counter_store.max_counters`");
+        let error = format!("{refused} counters do not fit; raise `counter_store.max_size`");
         log!(events::COUNTERS_NOT_RESTORED, file = %path.display(), error, "cannot restore all counters of the last run");
     }
     *ledger.reservations.lock() =
         Reservations::restore(reservations, RESERVATIONS_MAX, 0).ok_or_else(damaged)?;
     Ok((ledger, now))
+}
+
+/// The time at `wall` of a ledger that has ended at `stopped`.
+pub(super) fn resume(stopped: Now, wall: Wall) -> io::Result<Now> {
+    if stopped.epoch.since(wall) > CLOCK_BACK_MAX {
+        return Err(io::Error::other("the clock went back by more than an hour"));
+    }
+    Ok(stopped.plus(wall.since(stopped.epoch)))
 }
 
 fn read_times(bytes: &[u8]) -> Option<[Now; 2]> {

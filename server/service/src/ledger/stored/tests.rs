@@ -23,6 +23,7 @@ use crate::snapshot::ActiveConfig;
 const FILE: &str = "node: {data_dir: data}
 limits:
   monthly: {by: [client], limit: 100, window: month, metered: true}
+  credits: {by: [client], limit: 0, window: never}
   hourly: {by: [client], limit: 100, window: 1h, algorithm: sliding_window}";
 
 pub(super) const START: Wall = Wall::from_nanos(1_799_000_000_000_000_000);
@@ -80,7 +81,7 @@ pub(super) fn journals(dir: &TempDir) -> Vec<PathBuf> {
 }
 
 #[test]
-fn crash_keeps_only_durable_counters() {
+fn sudden_crash_keeps_only_durable_counters() {
     let dir = tempfile::tempdir().unwrap();
     for rest in [99, 98, 97] {
         let node = Node::start(&dir, START, 1_000);
@@ -121,6 +122,32 @@ fn refunds_count_once_across_crashes_and_compactions() {
         let node = Node::start(&dir, START.plus(Duration::from_secs(day * 86_400)), 1_000);
         assert!(refunds.iter().all(|it| node.decider.redeem(it).block_on().refunded));
         assert_eq!(node.hit("monthly", "a"), 100 - day);
+    }
+}
+
+#[tokio::test]
+async fn top_up_writes_only_itself() {
+    let dir = tempfile::tempdir().unwrap();
+    let entries =
+        [(NAMED_KEY, "credits"), ("client", "a")].map(|(key, value)| Entry { key, value });
+    let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
+    let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
+    let journal_bytes =
+        || journals(&dir).iter().map(|it| it.metadata().unwrap().len()).sum::<u64>();
+    // The second run follows a crash, and repeats every ID.
+    for is_repeated in [false, true] {
+        let node = Node::start(&dir, START, 1_000);
+        node.stored.use_level(LEVEL_OF_SAFE_COUNTING);
+        let active = node.decider.snapshot();
+        let plan = node.decider.plan(&active, &request, crate::snapshot::RecordUse::Quotas);
+        for number in 1..=300 {
+            let before = journal_bytes();
+            let grant = node.decider.grant(&format!("pay-{number}"), 5, None);
+            let balance = node.decider.top_up(&plan.operations[0], grant).await.unwrap();
+            assert_eq!(balance.is_repeated, is_repeated);
+            assert_eq!(balance.hits, if is_repeated { 1_500 } else { 5 * number });
+            assert!(journal_bytes() - before < 250, "{number}: {}", journal_bytes() - before);
+        }
     }
 }
 
