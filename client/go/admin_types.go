@@ -97,7 +97,8 @@ type UsageReport struct {
 	Warnings []string     `json:"warnings"`
 }
 
-// A UsageTotal is the hits of one counter in one window or day.
+// A UsageTotal is the hits of one counter in one window or day, or a later
+// correction of them, whose Used is negative or zero.
 type UsageTotal struct {
 	Client    string            `json:"client"`
 	Limit     string            `json:"limit"`
@@ -107,8 +108,10 @@ type UsageTotal struct {
 	End       time.Time         `json:"end"`
 	Used      int64             `json:"used"`
 	Estimated int64             `json:"estimated"` // the part of Used that no response reported
-	Closed    bool              `json:"closed"`    // the window has ended
+	Closed    bool              `json:"closed"`    // the row is final
 	Tier      string            `json:"tier"`
 	Quota     *int64            `json:"quota"` // nil if unlimited or unknown
 	Labels    map[string]string `json:"labels"`
+
+	CorrectedAt time.Time `json:"corrected_at"` // zero unless the row is a correction
 }

@@ -361,6 +361,7 @@ fn reset(
     {
         account.grants = None;
         account.past_lines = None;
+        account.archive = None;
         account.refundable.clear();
     }
     previous

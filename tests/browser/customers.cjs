@@ -125,6 +125,8 @@ async function downloadUsage(page) {
       4,
     );
   }
+  const plans = await download(page, "Download plans");
+  assert.equal(plans.rows.findLast(({ key }) => !key)?.tier, "pro");
 }
 
 /** The node adds the credits, but its first response is lost. @param {Page} page @param {string} key */
@@ -276,7 +278,11 @@ async function viewerIsOfferedNoChange(browser) {
   }
   await page.getByRole("link", { name: "acme", exact: true }).first().click();
   for (const name of ["Account", "Quotas", "Usage", "API keys"]) await card(page, name).waitFor();
-  assert.deepEqual(await buttons(), ["Download usage as CSV", "Download by day as CSV"]);
+  assert.deepEqual(await buttons(), [
+    "Download usage as CSV",
+    "Download by day as CSV",
+    "Download plans as CSV",
+  ]);
   assert.deepEqual(faults, []);
 }
 

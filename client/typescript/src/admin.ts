@@ -60,9 +60,12 @@ export interface UsageTotal extends AdminRecord {
   client: string | null;
   limit: string;
   date: string;
+  /** Negative or zero in a correction. */
   used: number;
-  /** Whether the window has ended. */
+  /** Whether the row is final. */
   closed: boolean;
+  /** Present if the row corrects a closed total. */
+  corrected_at?: string;
 }
 
 /**

@@ -16,10 +16,12 @@ mod token_bucket;
 
 use std::time::Duration;
 
+pub(crate) use account::EarlierCharge;
 pub use account::{
-    Account, DAYS_MAX, EXPIRIES_MAX, Expiring, GRANTS_MAX, Grant, Grants, History, Line, MARKS_MAX,
-    Mark, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX, RESETS_MAX, Redating, Refundable, Rollover,
-    Span, Terms, TopUpError, WINDOWS_MAX, WindowTotal, exact_list,
+    Account, Archive, DAYS_MAX, EXPIRIES_MAX, Entries, Entry, EntryKind, Expiring, GRANTS_MAX,
+    Grant, Grants, History, Line, MARKS_MAX, Mark, NOTICES_MAX, Notice, OTHER_THRESHOLDS_MAX,
+    RESETS_MAX, Redating, Refundable, Rollover, Span, Terms, TopUpError, WINDOWS_MAX, WindowTotal,
+    exact_list, kept_days,
 };
 pub(crate) use clock_step::ClockStep;
 use compact::PackedDuration;
@@ -231,7 +233,7 @@ impl Bucket {
         match self {
             Self::Plain(plain) => plain.roll_back(quota, hits, charged_at, now),
             Self::Penalised(penalised) => penalised.inner.roll_back(quota, hits, charged_at, now),
-            Self::Account(account) => account.roll_back(quota, hits, charged_at),
+            Self::Account(account) => _ = account.roll_back(quota, hits, charged_at),
         }
     }
 
@@ -241,7 +243,7 @@ impl Bucket {
         let plain = match self {
             Self::Plain(plain) => plain,
             Self::Penalised(penalised) => &mut penalised.inner,
-            Self::Account(account) => return account.roll_back(quota, hits, charged_at),
+            Self::Account(_) => return self.roll_back(quota, hits, charged_at, now),
         };
         match plain {
             PlainBucket::SlidingWindow(window) => window.undo(quota, hits, charged_at, now),

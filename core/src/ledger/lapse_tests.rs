@@ -1,7 +1,7 @@
 //! Costs that arrive after their holds have ended, or at a full store.
 
 use super::fixtures::*;
-use crate::bucket::{Line, Span};
+use crate::bucket::{Entry, Line, Span};
 use crate::command::{Atomicity, ChargeOp, Command, HoldAction, UpdateResult};
 use crate::limit::{Quota, Storage, Unit};
 use crate::replica::fixtures::restore;
@@ -23,8 +23,12 @@ fn running(budget: ChargeOp) -> Ledger {
 fn totals(ledger: &Ledger) -> Vec<(u64, u64)> {
     let (bucket, _) = ledger.replica.inspect(budget().key, &budget().quota);
     let account = bucket.account().unwrap();
-    let windows = account.history().windows.into_iter();
-    let lines = windows.map(|it| Line::sum(&account.all_lines(), Span::window(it.starts), it.hits));
+    let sum = |total: &Entry| {
+        let lines = account.corrected_lines(total);
+        let hits = lines.iter().map(|line| line.hits).sum();
+        Line::sum(&lines, Span::window(total.window.starts), hits)
+    };
+    let lines = account.window_totals().into_iter().map(|total| sum(&total));
     lines.map(|line| (line.hits, line.estimated)).collect()
 }
 

@@ -150,3 +150,20 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn totals_show_the_quota_of_overage() {
+    let pair = |limit, hits| {
+        let first = Quota { is_metered: true, ..durable(Quota::per_unit(limit, Unit::Hour)) };
+        pair_of(first, credits(20), hits)
+    };
+    let mut ledger = Ledger::new();
+    ledger.charge(&pair(10, 7));
+    ledger.charge(&pair(5, 1));
+    ledger.charge(&pair(5, 1));
+    let [first, _] = pair(5, 0);
+    let (bucket, _) = ledger.replica.inspect(first.key, &first.quota);
+    let lines = bucket.account().unwrap().window_totals().remove(0).lines.into_iter();
+    let quotas = lines.map(|line| (line.terms.unwrap().quota, line.hits));
+    assert_eq!(Vec::from_iter(quotas), [(Some(10), 7), (Some(5), 0)]);
+}

@@ -34,7 +34,7 @@ impl Ledger {
         let counters = self.replica.shard(0).unwrap().accounts().iter_after(None);
         let total = |(_, counter): (_, &crate::store::DurableCounter)| {
             let hits: u64 =
-                counter.account().unwrap().history().windows.iter().map(|it| it.hits).sum();
+                counter.account().unwrap().corrected_windows().iter().map(|it| it.hits).sum();
             format!("{}={hits}", Label::parse(&counter.text).unwrap().1[2].value)
         };
         let mut all: Vec<_> = counters.map(total).collect();

@@ -28,6 +28,9 @@ pub struct LegacyRules {
     /// Below level 23, a rollback can take the hits of later charges, or return the wrong kind of
     /// credits.
     pub has_inexact_refunds: bool,
+    /// Below level 24, a late refund lowers a closed total, and a counter keeps only its last 13
+    /// windows and 16 events.
+    pub rewrites_history: bool,
 }
 
 impl Quota {

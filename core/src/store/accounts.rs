@@ -247,7 +247,7 @@ impl Footprint {
             return Self::default();
         };
         let bytes = OVERHEAD_BYTES + counter.text.len() + counter.bucket.heap_bytes();
-        Self { due_at: account.due_at(), has_notices: !account.notices.is_empty(), bytes }
+        Self { due_at: account.due_at(), has_notices: account.has_events(), bytes }
     }
 }
 

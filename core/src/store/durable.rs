@@ -8,10 +8,10 @@ use super::charge_request::{ChargeRequest, apply};
 use super::holds::HeldHits;
 use super::settle::Part;
 use super::shard::{Shard, StoreFullError};
-use crate::bucket::{Account, Bucket, Grant, Outcome, Terms, TopUpError};
+use crate::bucket::{Account, Bucket, EarlierCharge, Grant, Outcome, Terms, TopUpError};
 use crate::descriptor::Charge;
 use crate::key::Key;
-use crate::limit::Storage;
+use crate::limit::{Overflow, Storage};
 use crate::operands::{AccountAction, AccountUpdate, ChargeOp};
 use crate::time::Now;
 
@@ -58,25 +58,28 @@ impl Shard {
                 account.note_denial(request.quota, hits, now.epoch);
             }
             let before = self.accounts.get(request.key).and_then(DurableCounter::account);
-            account.itemize(
-                before.unwrap_or(&Account::default()),
-                &Terms::new(request.tier, request.quota),
-            );
+            let terms = Terms::new(request.tier, request.quota);
+            account.itemize(before.unwrap_or(&Account::default()), &terms);
+            if request.quota.overflow == Overflow::First && request.charge == Charge::Hits(0) {
+                account.note_exhausted(request.quota, &terms);
+            }
         }
         self.store_account(request, counter)?;
         Ok(outcome)
     }
 
-    /// Takes hits back from a durable counter; `None` if there is none.
-    pub(super) fn lower_account(
+    /// Takes a charge back from a durable counter; `None` if there is none.
+    pub(super) fn refund_account(
         &mut self,
         request: &ChargeRequest<'_>,
-        change: impl FnOnce(&mut Bucket),
+        hits: u64,
+        at: Now,
     ) -> Option<()> {
+        let now = self.latest().epoch;
         self.accounts.update(request.key, |bucket| {
-            let before = bucket.account()?.clone();
-            change(bucket);
-            bucket.account_mut()?.itemize(&before, &Terms::new(request.tier, request.quota));
+            let terms = Terms::new(request.tier, request.quota);
+            let charge = EarlierCharge { quota: request.quota, terms, at };
+            bucket.account_mut()?.refund_charge(&charge, hits, now);
             Some(())
         })?
     }
@@ -84,9 +87,11 @@ impl Shard {
     /// Changes how many of the hits that `part` was charged at `at` count as estimated.
     pub(crate) fn mark_estimated(&mut self, part: &Part, hits: i64, at: Now) {
         let terms = Terms::new(part.tier.as_ref(), &part.quota);
+        let charge = EarlierCharge { quota: &part.quota, terms, at };
+        let now = self.latest().epoch;
         self.accounts.update(part.key, |bucket| {
             if let Bucket::Account(account) = bucket {
-                account.mark_estimated(&terms, hits, at.epoch, part.quota.period.utc_offset);
+                account.reestimate(&charge, hits, now);
             }
         });
     }

@@ -54,7 +54,7 @@ impl Shard {
     ) {
         let request = self.as_counted(request.into(), charged_at);
         let is_cleared = self.clearings.latest(request.key) >= Some(charged_at.log);
-        self.give_back(&request, is_cleared, now, |bucket, hits, now| {
+        self.give_back(&request, is_cleared, charged_at, now, |bucket, hits, now| {
             bucket.undo(request.quota, hits, before, charged_at, now);
         });
     }
@@ -69,7 +69,7 @@ impl Shard {
     ) {
         let request = self.as_counted(request.into(), charged_at);
         let is_cleared = self.last_refund >= Some(charged_at.log);
-        self.give_back(&request, is_cleared, now, |bucket, hits, now| {
+        self.give_back(&request, is_cleared, charged_at, now, |bucket, hits, now| {
             bucket.roll_back(request.quota, hits, charged_at, now);
         });
     }
@@ -88,12 +88,13 @@ impl Shard {
         &mut self,
         request: &ChargeRequest<'_>,
         is_cleared: bool,
+        charged_at: Now,
         now: Now,
         change: impl Fn(&mut Bucket, u64, Now),
     ) {
         let now = self.advance_clock(now);
         let Charge::Hits(hits) = request.charge else { return };
-        let durable = self.lower_account(request, |bucket| change(bucket, hits, now));
+        let durable = self.refund_account(request, hits, charged_at);
         if durable.is_some() || is_cleared {
             return;
         }

@@ -95,9 +95,6 @@ fn hits_at(account: &Account, at: Wall) -> u64 {
         _ if account.is_endless => account.spent().max(1),
         window if at >= window.ends => 0,
         window if at >= window.starts => account.hits.max(window.hits),
-        _ => {
-            let closed = account.history().windows.into_iter().find(|it| at < it.ends);
-            closed.filter(|it| it.starts <= at).map_or(0, |it| it.hits)
-        }
+        _ => account.closed_hits(at),
     }
 }

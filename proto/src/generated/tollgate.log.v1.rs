@@ -289,6 +289,9 @@ pub struct LongTerm {
     /// See Quota.follows_level_5.
     #[prost(bool, tag = "13")]
     pub follows_level_23: bool,
+    /// See Quota.follows_level_5.
+    #[prost(bool, tag = "18")]
+    pub follows_level_24: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {
@@ -922,6 +925,9 @@ pub struct Account {
     /// The hits of the previous window, if that was the first.
     #[prost(uint64, tag = "40")]
     pub first_hits: u64,
+    /// The days for which totals are kept. If set, closed totals are final. Requires feature level 24.
+    #[prost(uint32, tag = "45")]
+    pub kept_days: u32,
 }
 /// The hits that a refund has left, in the quota and in its window's total.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1499,6 +1505,27 @@ pub struct DurableCounter {
     /// In a journal, in place of a counter: an encoded Bill. The key is then 0.
     #[prost(bytes = "vec", optional, tag = "7")]
     pub bill: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Older totals, corrections, open corrections and waiting events, in this order; or none of them.
+    /// Requires feature level 24.
+    #[prost(message, repeated, tag = "12")]
+    pub archive: ::prost::alloc::vec::Vec<EntryList>,
+    /// In a journal: the archive is left out, because it has not changed.
+    #[prost(bool, tag = "13")]
+    pub keeps_archive: bool,
+}
+/// One list of a durable counter's archive.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EntryList {
+    /// Varints of up to 64 entries each.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub pages: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// In a journal, where each page comes from: 0 for the next of `pages`, or else its position in the
+    /// list before this record, counted from 1. Empty if `pages` has them all.
+    #[prost(uint32, repeated, tag = "2")]
+    pub sources: ::prost::alloc::vec::Vec<u32>,
+    /// The latest window of which an entry was dropped.
+    #[prost(message, optional, tag = "3")]
+    pub lost: ::core::option::Option<WindowTotal>,
 }
 /// The fixed costs that a recent request has paid.
 #[derive(Clone, PartialEq, ::prost::Message)]

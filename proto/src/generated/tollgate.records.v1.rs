@@ -108,6 +108,29 @@ pub struct Client {
     #[prost(bool, tag = "9")]
     pub deleted: bool,
 }
+/// The plan of a client or an API key, until its next one.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Plan {
+    /// Its start, in seconds since the UNIX epoch.
+    #[prost(uint64, tag = "1")]
+    pub since: u64,
+    #[prost(string, tag = "2")]
+    pub client: ::prost::alloc::string::String,
+    /// The ID of the API key; empty for the client's record.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub tier: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "5")]
+    pub quotas: ::prost::alloc::vec::Vec<QuotaOverride>,
+    #[prost(uint32, tag = "6")]
+    pub billing_day: u32,
+    #[prost(bool, tag = "7")]
+    pub suspended: bool,
+    /// The client or key was deleted or revoked, so this only ends the plan before it.
+    #[prost(bool, tag = "8")]
+    pub ended: bool,
+}
 /// A client's latest audit events, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Trail {

@@ -1,4 +1,4 @@
-//! Codec for durable counters, in snapshots and in a single node's journal, and for their commands.
+//! Codec for durable counters, in snapshots and in a single node's journal.
 
 use std::sync::Arc;
 
@@ -6,21 +6,20 @@ use prost::Message as _;
 use tollgate_core::bill::Bill;
 use tollgate_core::bucket::{
     Account, Bucket, BucketSnapshot, Grant, Grants, InvalidBucketError, Line, MARKS_MAX, Mark,
-    Notice, PlainSnapshot, RESETS_MAX, Redating, Refundable, Rollover, WindowTotal, exact_list,
+    Notice, PlainSnapshot, RESETS_MAX, Refundable, Rollover, WindowTotal, exact_list,
 };
-use tollgate_core::command::{AccountAction, AccountUpdate};
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::limit::{Day, Portion, QuotaSource};
 use tollgate_core::reservation::{Reservation, ReservationId};
 use tollgate_core::store::DurableCounter;
 use tollgate_core::time::{LogTime, Wall};
 
+use super::archive::ArchiveRecord;
 use super::error::MalformedError;
 use super::generated as wire;
 use super::primitives::{
     narrow, read_portion, read_text, read_thresholds, required, write_thresholds,
 };
-use wire::account_update::Action;
 
 /// A journal's record of one counter, or of one admission.
 #[derive(Clone, Debug)]
@@ -33,6 +32,7 @@ pub struct JournalRecord {
     pub bill: Option<Bill>,
     counter: Option<DurableCounter>,
     is_partial: bool,
+    archive: ArchiveRecord,
 }
 
 impl JournalRecord {
@@ -45,7 +45,7 @@ impl JournalRecord {
     ) {
         let accounts =
             before.and_then(DurableCounter::account).zip(after.and_then(DurableCounter::account));
-        let message = match accounts {
+        let mut message = match accounts {
             Some((old, new))
                 if old.past == new.past
                     && old.past_lines == new.past_lines
@@ -54,8 +54,9 @@ impl JournalRecord {
                 let account = Some(Box::new(write_recent(new)));
                 wire::DurableCounter { account, is_partial: true, ..Default::default() }
             }
-            _ => after.map(write_counter).unwrap_or_default(),
+            _ => after.map(write_without_archive).unwrap_or_default(),
         };
+        ArchiveRecord::write(before, after, &mut message);
         // A vector has no bound to exceed.
         let _ = wire::DurableCounter { key: Some(key.into()), ..message }.encode(buffer);
     }
@@ -80,7 +81,8 @@ impl JournalRecord {
     /// # Errors
     /// [`MalformedError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, MalformedError> {
-        let message = wire::DurableCounter::decode(bytes)?;
+        let mut message = wire::DurableCounter::decode(bytes)?;
+        let archive = ArchiveRecord::take(&mut message)?;
         let key = Key::from(required("durable.key", message.key)?);
         let (id, is_partial) =
             (ReservationId::from_halves(key.high(), key.low()), message.is_partial);
@@ -92,7 +94,7 @@ impl JournalRecord {
         let bill =
             message.bill.as_deref().map(|it| wire::Bill::decode(it)?.try_into()).transpose()?;
         let counter = message.account.is_some().then(|| read_counter(message)).transpose()?;
-        Ok(Self { key, admission, bill, counter, is_partial })
+        Ok(Self { key, admission, bill, counter, is_partial, archive })
     }
 
     /// The counter without its label and history, if the record leaves those out.
@@ -114,12 +116,19 @@ impl JournalRecord {
             new.grants.clone_from(&old.grants);
             (counter.text, counter.domain) = (Arc::clone(&before.text), before.domain);
         }
+        self.archive.apply(before, &mut counter);
         Some(counter)
     }
 }
 
 /// Encodes a counter without its key.
 pub(super) fn write_counter(counter: &DurableCounter) -> wire::DurableCounter {
+    let mut message = write_without_archive(counter);
+    ArchiveRecord::write(None, Some(counter), &mut message);
+    message
+}
+
+fn write_without_archive(counter: &DurableCounter) -> wire::DurableCounter {
     wire::DurableCounter {
         account: counter.account().map(|account| Box::new(account.into())),
         text: counter.text.to_string(),
@@ -129,13 +138,16 @@ pub(super) fn write_counter(counter: &DurableCounter) -> wire::DurableCounter {
 }
 
 pub(super) fn read_counter(
-    message: wire::DurableCounter,
+    mut message: wire::DurableCounter,
 ) -> Result<DurableCounter, MalformedError> {
+    let archive = ArchiveRecord::take(&mut message)?;
     let account = Account::try_from(*required("durable.account", message.account)?)?;
     let plain = PlainSnapshot::Account(Box::new(account));
     let bucket = Bucket::from_snapshot(BucketSnapshot { plain, penalty: None })?;
     let (text, domain) = (read_text(message.text)?.into(), DomainTag(message.domain));
-    Ok(DurableCounter { bucket, text, domain })
+    let mut counter = DurableCounter { bucket, text, domain };
+    archive.apply(None, &mut counter);
+    Ok(counter)
 }
 
 /// Encodes what a charge changes on most days.
@@ -183,6 +195,7 @@ fn write_recent(account: &Account) -> wire::Account {
         marks: account.marks.iter().map(wire::Mark::from).collect(),
         purged_at: account.purged_at.as_nanos(),
         first_hits: account.first_hits,
+        kept_days: account.kept_days.into(),
         day: account.day.0.into(),
         day_hits: account.day_hits,
         notices: account.notices.iter().map(notice).collect(),
@@ -267,6 +280,8 @@ impl TryFrom<wire::Account> for Account {
             marks: exact_list(message.marks.into_iter().map(Mark::from)),
             purged_at: LogTime::from_nanos(message.purged_at),
             first_hits: message.first_hits,
+            kept_days: narrow("account.kept_days", message.kept_days)?,
+            archive: None,
             day: Day(narrow("account.day", message.day)?),
             day_hits: message.day_hits,
             past: (!message.past.is_empty()).then(|| message.past.into()),
@@ -348,40 +363,5 @@ impl TryFrom<wire::WindowTotal> for WindowTotal {
         let (starts, ends) = (Wall::from_nanos(window.starts), Wall::from_nanos(window.ends));
         let first_day = Day(narrow("window.first_day", window.first_day)?);
         Ok(Self { starts, ends, first_day, hits: window.hits })
-    }
-}
-
-impl From<&AccountUpdate> for wire::AccountUpdate {
-    fn from(update: &AccountUpdate) -> Self {
-        let action = match update.action {
-            AccountAction::Acknowledge(at) => Action::Acknowledge(at.as_nanos()),
-            AccountAction::Delete => Action::Delete(wire::Done {}),
-            AccountAction::Redate(Redating { window, utc_offset }) => {
-                Action::Redate(wire::Redating {
-                    window: Some(window.into()),
-                    utc_offset: utc_offset.into(),
-                })
-            }
-        };
-        Self { key: Some(update.key.into()), action: Some(action) }
-    }
-}
-
-impl TryFrom<wire::AccountUpdate> for AccountUpdate {
-    type Error = MalformedError;
-
-    fn try_from(update: wire::AccountUpdate) -> Result<Self, MalformedError> {
-        let action = match required("account_update.action", update.action)? {
-            Action::Acknowledge(at) => AccountAction::Acknowledge(Wall::from_nanos(at)),
-            Action::Delete(_) => AccountAction::Delete,
-            Action::Redate(wire::Redating { window, utc_offset }) => {
-                let window = required("redating.window", window)?.try_into()?;
-                let found = utc_offset.unsigned_abs().into();
-                let invalid = |_| MalformedError::OutOfRange { what: "redating.utc_offset", found };
-                let utc_offset = utc_offset.try_into().map_err(invalid)?;
-                AccountAction::Redate(Redating { window, utc_offset })
-            }
-        };
-        Ok(Self { key: required("account_update.key", update.key)?.into(), action })
     }
 }

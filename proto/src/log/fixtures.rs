@@ -139,6 +139,7 @@ fn long_term(number: u64, plain: Quota) -> Quota {
             expires_days_by_date: number <= 12,
             has_plain_totals: number <= 11,
             has_inexact_refunds: number <= 12,
+            rewrites_history: number <= 12,
             ..LegacyRules::default()
         },
         excess: if number == 13 { Excess::Record } else { Excess::Deny },

@@ -5,6 +5,8 @@
 //! yields the same [`MalformedError`] on every node. Unknown fields are skipped.
 
 mod account;
+mod account_update;
+mod archive;
 mod batch;
 mod bill;
 mod bounds;

@@ -215,6 +215,7 @@ fn write_long_term(quota: &Quota) -> wire::LongTerm {
         notifies: quota.notifies,
         follows_level_14: !quota.legacy.expires_days_by_date,
         follows_level_23: !quota.legacy.has_inexact_refunds,
+        follows_level_24: !quota.legacy.rewrites_history,
         rollover: quota.rollover.map_or(0, Portion::to_bits),
         values_max: quota.values_max.into(),
         is_overdraft_undone: quota.excess == Excess::Record,
@@ -249,6 +250,7 @@ fn read_long_term(quota: Quota, more: wire::LongTerm) -> Result<Quota, Malformed
         expires_days_by_date: !more.follows_level_14,
         has_plain_totals: is_durable && !follows_level_16,
         has_inexact_refunds: !more.follows_level_23,
+        rewrites_history: !more.follows_level_24,
         ..quota.legacy
     };
     Ok(Quota {

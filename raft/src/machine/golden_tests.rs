@@ -137,12 +137,18 @@ fn batches(level: u32) -> Vec<Batch> {
     calls.extend(bans::calls(level));
     calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
     calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
+    in_batches(level, calls)
+}
+
+/// A batch for each call, and then those that need more time between them.
+fn in_batches(level: u32, calls: Vec<Call>) -> Vec<Batch> {
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
         calls: vec![call],
     };
-    calls.into_iter().enumerate().map(batch).collect()
+    let later = accounts::final_totals(level, time_of(calls.len()));
+    calls.into_iter().enumerate().map(batch).chain(later).collect()
 }
 
 fn time_of(position: usize) -> Now {

@@ -58,12 +58,17 @@ export async function call(method, path, body) {
   return parse(await response.text());
 }
 
-/** Saves a response as a file. A plain link cannot send the session's header. @param {string} path @param {string} name */
+/**
+ * Saves a response as a file, and returns its warning. A plain link cannot send the session's header.
+ * @param {string} path
+ * @param {string} name
+ */
 export async function download(path, name) {
   const response = await send(`../v1/${path}`, { method: "GET" });
   const href = URL.createObjectURL(await response.blob());
   Object.assign(document.createElement("a"), { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
+  return response.headers.get("tollgate-warning");
 }
 
 /** Reads JSON in which `NAME_64` has the full number of a saturated field. @param {string} text */

@@ -150,6 +150,7 @@ export interface UsageTotal {
   limit: string;
   of: string;
   date: string;
+  start: string | null;
   used: number;
   estimated: number;
   closed: boolean;

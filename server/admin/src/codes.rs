@@ -41,6 +41,9 @@ declare_errors! {
         /// The current state does not allow the change, as when resuming a revoked API key. The
         /// message has the cause.
         CONFLICT = 409 "conflict",
+        /// Some totals of the period are no longer kept, so the export would be too low. The message
+        /// says what you can export instead.
+        INCOMPLETE_EXPORT = 409 "incomplete_export",
         /// The request has too many headers.
         TOO_MANY_HEADERS = 431 "bad_request",
         /// The node failed, for example to write a file. The message has the cause.

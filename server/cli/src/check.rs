@@ -127,8 +127,9 @@ pub(super) fn run(
     Err(CliError::new(Cause::Configuration, message, "tollgate check --help"))
 }
 
-/// Reports the data that a file would strand, and adds warnings for data that is stranded already.
-/// Lost credits are always an error, because a node that has no baseline does not start with them.
+/// Reports the data that a file would strand, and adds warnings for data that is stranded already
+/// and for changes to running windows. Lost credits are always an error, because a node that has no
+/// baseline does not start with them.
 fn find_stranded(path: &str, summary: &mut Summary, stored: &Dependencies) -> Option<Report> {
     let mut file = summary.definitions.take()?;
     file.has_tiers |= stored.has_tiers;
@@ -139,6 +140,8 @@ fn find_stranded(path: &str, summary: &mut Summary, stored: &Dependencies) -> Op
         findings.into_iter().map(|finding| Issue::with_file(path, finding.to_string()))
     };
     summary.notes.extend(issues(false));
+    let changes = stored.running.iter().flat_map(|windows| file.changes_to(windows));
+    summary.notes.extend(changes.map(|change| Issue::with_file(path, change)));
     let mut errors = Issues::default();
     for issue in issues(true) {
         errors.push(issue);

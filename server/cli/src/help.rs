@@ -123,7 +123,8 @@ comments, and with `<redacted>` in place of any value that may be a secret.
 
 `--live` compares a configuration with the data of a running node; `--socket`
 and `--endpoint` imply it. The file is not sent. Data that the file would strand
-is an error, and data that is already stranded is a warning.
+is an error, and data that is already stranded is a warning. So is each change
+to the quota, rollover or metering of running windows, such as this month's.
 
 `--env` prints each variable's value, with secrets shown as `(set)`, and its
 effect in Tollgate. It also checks the rate-limit files that the variables name.

@@ -26,13 +26,15 @@ response, `HELD` has the estimates of running requests, and `USED` the settled
 costs. `DEBT` is the part of `USED` beyond the quota.
 
 With `--period`, it prints the totals of metered limits instead: one row for
-each window that starts in the period, in the limit's time zone. A counter keeps
-its last 13 windows and 62 days.
+each window that starts in the period, in the limit's time zone. A closed row
+never changes; a late refund adds a row with negative hits. The command fails if
+some totals of the period are no longer kept.
 
 Examples:
   tollgate usage --period 2026-11 -o csv   November's totals, for invoices
   tollgate usage --balances -o csv         All balances of credits
-  tollgate usage --period all --by day --client acme
+  tollgate usage --plans -o csv            Each client's plans, with their times
+  tollgate usage --period kept --by day --client acme
   tollgate usage --client acme             every limit that applies to acme
   tollgate usage --user ann --watch
   tollgate usage

@@ -1,13 +1,14 @@
-//! `tollgate usage --period` and `--balances`: the totals of metered limits, and credits.
+//! `tollgate usage --period`, `--balances` and `--plans`: the exports for invoices.
 
 use std::collections::BTreeSet;
 
 use clap::Args;
 use tollgate_admin_api::op;
-use tollgate_admin_api::usage_csv;
-use tollgate_admin_api::view::{CreditBalance, CreditBalances, UsageHistory, UsageTotal};
+use tollgate_admin_api::usage_csv::{self, Reader};
+use tollgate_admin_api::view::{CreditBalance, CreditBalances, Plans, UsageHistory, UsageTotal};
 
 use super::client::{AdminClient, Watch};
+use super::clients::render;
 use super::error::{CliError, CliResult, next};
 use super::exit::{Cause, Exit};
 use super::output::{Style, Table, cell, print_out, print_warnings};
@@ -18,12 +19,19 @@ const NICENESS: i32 = 19;
 /// The flags of `tollgate usage` that select the history.
 #[derive(Debug, Args)]
 pub(super) struct HistoryArgs {
-    /// Print the totals of this year, month or day, such as `2026-11`, or of `all`
+    /// Print the totals of this year, month or day, such as `2026-11`, or `all`, or those still `kept`
     #[arg(long, group = "export", conflicts_with_all = ["user", "tier", "after", "watch"])]
     period: Option<String>,
     /// Print the balances of credits
     #[arg(long, group = "export", conflicts_with_all = ["user", "tier", "after", "watch", "by"])]
     balances: bool,
+    /// Print the plans that clients and API keys have had, with their times
+    #[arg(long, group = "export")]
+    #[arg(conflicts_with_all = ["user", "tier", "after", "watch", "by", "limit"])]
+    plans: bool,
+    /// With `-o csv`, put `'` before names that a spreadsheet would turn into numbers or dates
+    #[arg(long, requires = "export")]
+    spreadsheet: bool,
     /// With `--period`, one row for each `window`, `day`, or `tier` of a window [default: window]
     #[arg(long, value_name = "UNIT", requires = "period", value_parser = ["window", "day", "tier"])]
     #[arg(hide_possible_values = true)]
@@ -37,7 +45,7 @@ impl HistoryArgs {
     /// Prints the history, if it was asked for.
     pub(super) fn run(&self, node: &AdminClient, client: Option<&str>) -> Option<CliResult> {
         let (period, name) = (self.period.as_deref(), self.limit.as_deref());
-        if period.is_none() && !self.balances {
+        if period.is_none() && !self.balances && !self.plans {
             return None;
         }
         // An unset shell variable must not export everything.
@@ -46,22 +54,32 @@ impl HistoryArgs {
             let message = format!("`--{flag}` is empty; give it a value");
             return Some(Err(CliError::new(Cause::Usage, message, next::OWN_HELP)));
         }
+        let (is_csv, node) = node.without_csv();
+        if self.spreadsheet && !is_csv {
+            let message = "`--spreadsheet` changes only CSV; add `-o csv`";
+            return Some(Err(CliError::new(Cause::Usage, message, next::OWN_HELP)));
+        }
+        let reader = if self.spreadsheet { Reader::Spreadsheet } else { Reader::Program };
+        let csv = is_csv.then_some(reader);
         let [period, by, name, client] =
             [period, self.by.as_deref(), name, client].map(|it| it.map(str::to_owned));
         // An export often runs beside its node, whose requests must not wait for a core.
         let _ = rustix::process::nice(NICENESS);
+        if self.plans {
+            let op = op::Plans { client, format: None, after: None, limit: 0 };
+            return Some(print_plans(&node, &op, csv));
+        }
         if self.balances {
             let op = op::Balances { client, name, format: None, after: None, limit: 0 };
-            return Some(print_balances(node, &op));
+            return Some(print_balances(&node, &op, csv));
         }
         let op = op::UsageHistory { period, by, client, name, format: None, after: None, limit: 0 };
-        Some(print(node, &op))
+        Some(print(&node, &op, csv))
     }
 }
 
-fn print(node: &AdminClient, op: &op::UsageHistory) -> CliResult {
-    let (is_csv, node) = node.without_csv();
-    if is_csv {
+fn print(node: &AdminClient, op: &op::UsageHistory, csv: Option<Reader>) -> CliResult {
+    if let Some(reader) = csv {
         let (mut totals, mut warnings) = (Vec::new(), BTreeSet::new());
         node.read_pages(op, |page| {
             let mut page = page.json.read_with(UsageHistory::from_json)?;
@@ -70,7 +88,7 @@ fn print(node: &AdminClient, op: &op::UsageHistory) -> CliResult {
             Ok(page.next)
         })?;
         print_warnings(&warnings);
-        print_out(&usage_csv::write(&totals))?;
+        print_out(&usage_csv::write(&totals, reader))?;
     } else {
         let names =
             |all: &UsageHistory| all.totals.iter().filter_map(|it| it.client.clone()).collect();
@@ -85,9 +103,11 @@ fn table(history: &UsageHistory, style: &Style) -> String {
     let scope = if totals.iter().all(|total| total.of.is_empty()) { "+SCOPE" } else { "SCOPE" };
     let estimated =
         if totals.iter().all(|it| it.estimated == 0) { "+>ESTIMATED" } else { ">ESTIMATED" };
+    let corrected =
+        if totals.iter().all(|it| it.corrected_at.is_none()) { "" } else { "CORRECTED" };
     let mut table = Table::new(&[
         "CLIENT", "LIMIT", scope, "DATE", "+START", "+END", ">USED", "STATE", "TIER", "+>QUOTA",
-        estimated,
+        estimated, corrected,
     ]);
     for total in totals {
         let UsageTotal { client, limit, of, date, start, end, used, closed, tier, .. } = total;
@@ -104,14 +124,14 @@ fn table(history: &UsageHistory, style: &Style) -> String {
             cell(tier.as_ref()),
             cell(total.quota),
             total.estimated.to_string(),
+            cell(total.corrected_at.as_ref()),
         ]);
     }
     table.text(style, "No metered usage in this period")
 }
 
-fn print_balances(node: &AdminClient, op: &op::Balances) -> CliResult {
-    let (is_csv, node) = node.without_csv();
-    if is_csv {
+fn print_balances(node: &AdminClient, op: &op::Balances, csv: Option<Reader>) -> CliResult {
+    if let Some(reader) = csv {
         let (mut balances, mut warnings) = (Vec::new(), BTreeSet::new());
         node.read_pages(op, |page| {
             let mut page = page.read()?;
@@ -120,7 +140,7 @@ fn print_balances(node: &AdminClient, op: &op::Balances) -> CliResult {
             Ok(page.next)
         })?;
         print_warnings(&warnings);
-        print_out(&usage_csv::write_balances(&balances))?;
+        print_out(&usage_csv::write_balances(&balances, reader))?;
     } else {
         let names =
             |all: &CreditBalances| all.balances.iter().filter_map(|it| it.client.clone()).collect();
@@ -149,4 +169,16 @@ fn balance_table(all: &CreditBalances, style: &Style) -> String {
         ]);
     }
     table.text(style, "No credits were spent or added")
+}
+
+fn print_plans(node: &AdminClient, op: &op::Plans, csv: Option<Reader>) -> CliResult {
+    if let Some(reader) = csv {
+        let all = node.fetch_list(op)?.read()?;
+        print_warnings(&BTreeSet::from_iter(all.warnings));
+        print_out(&usage_csv::write_plans(&all.plans, reader))?;
+    } else {
+        let names = |all: &Plans| all.plans.iter().map(|it| it.client.clone()).collect();
+        node.list(Watch::default(), op, "", names, |all, style| render::plans(&all.plans, style))?;
+    }
+    Ok(Exit::Success)
 }

@@ -6,7 +6,7 @@
 
 use tollgate_core::command::Command;
 use tollgate_core::limit::Quota;
-use tollgate_raft::meta::{LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_RESET_REFUNDS};
+use tollgate_raft::meta::{LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_FINAL_TOTALS, LEVEL_OF_RESET_REFUNDS};
 
 /// Downgrades a command to a level from the floor on. A member that knows only that level would
 /// ignore the newer fields, and diverge.
@@ -14,6 +14,9 @@ pub(super) fn downgrade(level: u32, command: &mut Command) {
     let fit = |quota: &mut Quota| {
         if level < LEVEL_OF_EXACT_REFUNDS {
             quota.legacy.has_inexact_refunds = true;
+        }
+        if level < LEVEL_OF_FINAL_TOTALS {
+            quota.legacy.rewrites_history = true;
         }
     };
     match command {
@@ -59,17 +62,21 @@ mod tests {
     }
 
     #[test]
-    fn older_levels_change_only_refunds() {
-        let settle = |has_inexact_refunds| {
-            let legacy = LegacyRules { has_inexact_refunds, ..LegacyRules::default() };
+    fn older_levels_keep_their_rules() {
+        let settle = |level| {
+            let legacy = LegacyRules {
+                has_inexact_refunds: level < LEVEL_OF_EXACT_REFUNDS,
+                rewrites_history: level < LEVEL_OF_FINAL_TOTALS,
+                ..LegacyRules::default()
+            };
             let quota = Quota { legacy, ..Quota::per_unit(1, Unit::Day) };
             let quotas = vec![(Key::from_halves(1, 1), quota)];
             Command::Settle { id: ReservationId::from_halves(1, 1), hits: 1, quotas }
         };
         for level in LEVEL_FLOOR..=LEVEL_MAX {
-            let mut command = settle(false);
+            let mut command = settle(LEVEL_MAX);
             downgrade(level, &mut command);
-            assert_eq!(command, settle(level < LEVEL_OF_EXACT_REFUNDS), "level {level}");
+            assert_eq!(command, settle(level), "level {level}");
         }
     }
 }

@@ -34,7 +34,8 @@ pub enum WebhookEvent {
     /// A counter has reached 80% or 100% of a calendar, credit or metered quota.
     #[serde(rename = "quota.threshold_reached")]
     ThresholdReached,
-    /// A window of a metered limit has ended, and its total is final.
+    /// A window of a metered limit has ended. The webhook also gets `usage.corrected` if a late refund
+    /// or cost takes hits back from it.
     #[serde(rename = "usage.window_closed")]
     WindowClosed,
     /// A rollout was promoted or rolled back.

@@ -89,7 +89,7 @@ impl Registry {
         })
     }
 
-    /// Stores a client and extends its trail, if the record still has this revision, which is zero
+    /// Stores a client, and extends its trail and its plans, if the record still has this revision, which is zero
     /// for a new one. Returns whether it had.
     ///
     /// # Errors
@@ -106,7 +106,9 @@ impl Registry {
         }
         let client = &self.respell_client(client.clone(), Aliases::stored);
         let record = CLIENTS.compare_and_swap(client.name.as_bytes(), revision, Some(client));
-        self.try_write(vec![record, self.extend_trail(&client.name, entry)]).await
+        let mut writes = vec![record, self.extend_trail(&client.name, entry)];
+        writes.extend(self.change_of_client(client)?);
+        self.try_write(writes).await
     }
 
     /// Revokes a client's API keys, and deletes its terms and its trail, if the record still has
@@ -116,7 +118,12 @@ impl Registry {
     ///
     /// # Errors
     /// [`WriteError`].
-    pub async fn delete_client(&self, client: &Client, revision: u64) -> Result<bool, WriteError> {
+    pub async fn delete_client(
+        &self,
+        client: &Client,
+        revision: u64,
+        now: Wall,
+    ) -> Result<bool, WriteError> {
         if !self.revoke_keys_of(&client.name).await? {
             return Ok(false);
         }
@@ -125,11 +132,14 @@ impl Registry {
             providers: client.providers.clone(),
             is_suspended: true,
             is_deleted: true,
+            changed: now,
             ..Client::default()
         };
         let id = client.name.as_bytes();
         let record = CLIENTS.compare_and_swap(id, revision, Some(&rest));
-        self.try_write(vec![record, TRAILS.delete(id)]).await
+        let mut writes = vec![record, TRAILS.delete(id)];
+        writes.extend(self.change_of_client(&rest)?);
+        self.try_write(writes).await
     }
 
     /// Adds an event to the trail of a client that has a record. The log has the event in any case,

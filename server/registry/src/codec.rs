@@ -169,7 +169,7 @@ pub(super) fn decode_client(name: &str, value: &[u8]) -> Client {
     }
 }
 
-fn encode_quota(own: &QuotaOverride) -> message::QuotaOverride {
+pub(super) fn encode_quota(own: &QuotaOverride) -> message::QuotaOverride {
     let limit = own.limit.to_string();
     let KeyQuota::Rate { hits, per, burst } = own.quota else {
         return message::QuotaOverride { limit, unlimited: true, ..Default::default() };
@@ -181,7 +181,7 @@ fn encode_quota(own: &QuotaOverride) -> message::QuotaOverride {
     message::QuotaOverride { limit, hits, window_nanos, burst, unlimited: false, hits_64, burst_64 }
 }
 
-fn decode_quota(own: message::QuotaOverride) -> QuotaOverride {
+pub(super) fn decode_quota(own: message::QuotaOverride) -> QuotaOverride {
     let message::QuotaOverride { limit, hits, window_nanos, burst, unlimited, .. } = own;
     let (hits, burst) =
         (large::join(hits, own.hits_64), burst.map(|it| large::join(it, own.burst_64)));

@@ -158,7 +158,9 @@ impl Registry {
         for ids in self.unrevoked_keys_of(client).chunks(REVOKED_PER_WRITE) {
             let mut writes = Vec::new();
             for (revision, key) in ids.iter().filter_map(|id| self.load_key(id).ok()) {
-                writes.push(self.put(&ApiKey { status: KeyStatus::Revoked, ..key }, revision));
+                let revoked = ApiKey { status: KeyStatus::Revoked, ..key.clone() };
+                writes.push(self.put(&revoked, revision));
+                writes.extend(self.change_of_key(&key, Some(&revoked))?);
             }
             if !writes.is_empty() && !self.try_write(writes).await? {
                 return Ok(false);
@@ -188,6 +190,7 @@ impl Registry {
             let (revision, key) = self.load_key(id)?;
             let mut writes: Vec<_> = key.secrets.iter().filter_map(delete_lookup).collect();
             writes.push(API_KEYS.compare_and_swap(id.as_bytes(), revision, None));
+            writes.extend(self.change_of_key(&key, None)?);
             if self.try_write(writes).await? {
                 return Ok(key);
             }
@@ -309,6 +312,7 @@ impl Registry {
             let gone = before.secrets.iter().filter(is_removed);
             let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
             writes.push(self.put(&after, revision));
+            writes.extend(self.change_of_key(&before, Some(&after))?);
             writes.extend(receipt.clone());
             if self.try_write(writes).await? {
                 return Ok((before, after, edited));

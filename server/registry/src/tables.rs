@@ -56,6 +56,8 @@ declare_tables! {
     pub(crate) CLIENTS: Client = b'c', Agents, codec::CLIENT;
     /// The audit trails of clients, by the clients' names.
     pub(crate) TRAILS: message::Trail = b't', Nodes, codec::lenient();
+    /// The plans of clients and API keys, by their owner, the byte 0xff and a 4-byte number.
+    pub(crate) PLANS: message::Plan = b'p', Nodes, codec::lenient();
 }
 
 /// The part of a table's declaration that applies to undecoded records.

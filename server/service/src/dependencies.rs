@@ -15,6 +15,7 @@ use tollgate_core::time::Wall;
 
 use crate::decide::{DecideError, Decider};
 use crate::ledger::{AccountCursor, CounterName, Groups};
+use crate::running_windows::RunningCensus;
 
 /// Distinct dependencies in a census: twice the routes or limits that a file can have.
 const ROWS_MAX: usize = 20_000;
@@ -25,12 +26,19 @@ pub struct Census<'a> {
     is_wanted: &'a (dyn Fn(&Dependency) -> bool + Sync),
     rows: BTreeMap<Dependency, DependencyRow>,
     has_more: bool,
+    running: Option<RunningCensus>,
 }
 
 impl<'a> Census<'a> {
     /// An empty census of the dependencies that `is_wanted` accepts.
     pub fn new(decider: &'a Decider, is_wanted: &'a (dyn Fn(&Dependency) -> bool + Sync)) -> Self {
-        Self { decider, is_wanted, rows: BTreeMap::new(), has_more: false }
+        Self { decider, is_wanted, rows: BTreeMap::new(), has_more: false, running: None }
+    }
+
+    /// Also groups the counters' running windows.
+    #[must_use]
+    pub fn with_running_windows(self) -> Self {
+        Self { running: Some(RunningCensus::default()), ..self }
     }
 
     /// Adds the clients, and the API keys that are neither revoked nor expired.
@@ -89,12 +97,16 @@ impl<'a> Census<'a> {
             dependencies: self.rows.into_values().collect(),
             has_tiers,
             more: self.has_more,
+            running: self.running.map(RunningCensus::finish).unwrap_or_default(),
         }
     }
 
     fn add_counter(&mut self, key: Key, counter: &DurableCounter, now: Wall) {
         let Some(account) = counter.account() else { return };
         let Some(name) = CounterName::parse(&counter.text) else { return };
+        if let Some(running) = &mut self.running {
+            running.add(&self.decider.active(), &name, account, now);
+        }
         let kind = if account.is_endless {
             Kind::Credits
         } else if account.has_records() {

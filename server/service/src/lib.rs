@@ -29,6 +29,7 @@ mod origin;
 mod refusal_log;
 pub mod respond;
 pub mod route_sync;
+mod running_windows;
 pub mod slot_queue;
 pub mod snapshot;
 pub mod webhooks;

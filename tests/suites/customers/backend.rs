@@ -196,7 +196,7 @@ authorization: {api_keys: {billing_grants: {scopes: [read], users: ['shop:*']}}}
 async fn billing_role_reaches_only_customers() -> anyhow::Result<()> {
     let allowed = words(
         "/v1/clients /v1/clients/{name} /v1/credits /v1/keys /v1/keys/{id} /v1/keys/{id}/rotate \
-         /v1/usage /v1/usage/balances /v1/usage/history /v1/whoami",
+         /v1/usage /v1/usage/balances /v1/usage/history /v1/usage/plans /v1/whoami",
     );
     let node = start().await?;
     let backend = Backend::of(&node)?;

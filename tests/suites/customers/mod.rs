@@ -3,6 +3,7 @@
 mod backend;
 mod backups;
 mod clocks;
+mod invoices;
 mod late_charges;
 mod months;
 mod overflow;
@@ -50,7 +51,8 @@ fn items<'a>(response: &'a Value, field: &str) -> anyhow::Result<&'a Vec<Value>>
     response[field].as_array().with_context(|| format!("no `{field}` in {response}"))
 }
 
-/// The sum of an export's totals.
+/// The sum of an export's totals and corrections.
 pub(crate) fn used(export: &Value) -> anyhow::Result<u64> {
-    Ok(items(export, "totals")?.iter().filter_map(|total| total["used"].as_u64()).sum())
+    let sum: i64 = items(export, "totals")?.iter().filter_map(|row| row["used"].as_i64()).sum();
+    Ok(sum.try_into()?)
 }

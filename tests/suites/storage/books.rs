@@ -81,7 +81,7 @@ async fn run(site: &Site) -> anyhow::Result<()> {
                 let rows = totals
                     .iter()
                     .filter(|it| it["limit"] == limit && it["client"] == *account.client);
-                rows.filter_map(|row| row["used"].as_u64()).sum::<u64>()
+                rows.filter_map(|row| row["used"].as_i64()).sum::<i64>().cast_unsigned()
             });
             let with_unknown = [0, 1].map(|at| account.charged[at] + account.unknown[at]);
             ensure!(used == account.charged || used == with_unknown, "{used:?} for {account:?}");

@@ -114,7 +114,7 @@ fn first_denial_is_noted_once() {
     deny(&mut account, 1);
     assert_eq!(thresholds(&account), [100, 100, 80, 100].map(Some));
     assert_eq!(
-        Vec::from_iter(account.notices.iter().map(Notice::is_denial)),
+        Vec::from_iter(account.events().iter().map(Entry::is_denial)),
         [true, true, false, false]
     );
 }

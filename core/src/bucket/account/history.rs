@@ -10,7 +10,8 @@ use super::Account;
 use crate::limit::Day;
 use crate::time::{NANOS_PER_SECOND, Wall};
 
-/// Closed windows that are kept: a year, and the same month of the year before.
+/// Closed windows that are kept here, and not in the [archive](super::Archive): a year, and the
+/// same month of the year before.
 pub const WINDOWS_MAX: usize = 13;
 
 /// Days with hits that are kept beside the latest: any two months.

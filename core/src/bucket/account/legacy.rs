@@ -17,6 +17,7 @@ impl Account {
         let is_long_term = quota.is_long_term();
         self.keeps_old_days = is_long_term && !quota.legacy.expires_days_by_date;
         self.has_exact_refunds |= is_long_term && !quota.legacy.has_inexact_refunds;
+        self.adopt_final_totals(quota);
         if quota.itemizes_totals() {
             self.open_books(quota);
         }

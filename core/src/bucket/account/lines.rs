@@ -183,8 +183,19 @@ impl Account {
         self.set_lines(lines.into());
     }
 
+    /// Records the terms under which the first limit of a pair has passed on a whole cost. After a
+    /// lowered quota, the totals would otherwise show overage beside unused hits.
+    pub(crate) fn note_exhausted(&mut self, quota: &Quota, terms: &Terms) {
+        let is_exhausted = !quota.is_unlimited() && self.hits >= self.capacity_under(quota);
+        if self.has_final_totals() && is_exhausted && self.window.hits > 0 {
+            let span = Span::window(self.window.starts);
+            let line = Line { span, terms: Some(terms.clone()), hits: 0, estimated: 0 };
+            edit(&mut self.lines, |lines| add(lines, line));
+        }
+    }
+
     /// Changes how many of the hits that were charged at `at` count as estimated.
-    pub(crate) fn mark_estimated(&mut self, terms: &Terms, hits: i64, at: Wall, utc_offset: i16) {
+    pub(super) fn mark_estimated(&mut self, terms: &Terms, hits: i64, at: Wall, utc_offset: i16) {
         let (mut lines, windows) = (self.all_lines(), self.history().windows);
         let window = windows.iter().find(|window| at < window.ends).unwrap_or(&self.window);
         for span in [Span::Day(Day::at(at, utc_offset)), Span::window(window.starts)] {
@@ -242,13 +253,16 @@ fn follow(lines: &mut ThinVec<Line>, span: Span, before: u64, after: u64, terms:
         refunded -= taken;
         line.hits -= taken;
         line.estimated = line.estimated.min(line.hits);
-        lines.retain(|line| line.hits > 0);
+        if line.hits == 0 {
+            let emptied = line.clone();
+            lines.retain(|line| *line != emptied);
+        }
     }
 }
 
-/// The total's line with these terms, or else its latest.
+/// The total's line with hits and these terms, or else its latest with hits.
 fn find<'a>(lines: &'a mut [Line], span: Span, terms: &Terms) -> Option<&'a mut Line> {
-    let own = lines.iter_mut().filter(|line| line.span == span);
+    let own = lines.iter_mut().filter(|line| line.span == span && line.hits > 0);
     own.max_by_key(|line| line.terms.as_ref() == Some(terms))
 }
 

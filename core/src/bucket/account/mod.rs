@@ -3,7 +3,10 @@
 //! It has two counts. `hits` is compared with the limit, and a reset clears it. The window's total
 //! is what a bill reads, and only a refund lowers it. Denied hits are in neither.
 
+mod archive;
+mod corrections;
 mod credits;
+mod entries;
 mod expiring;
 mod grants;
 mod history;
@@ -21,7 +24,10 @@ use std::time::Duration;
 
 use thin_vec::ThinVec;
 
+pub use self::archive::{Archive, kept_days};
+pub(crate) use self::corrections::EarlierCharge;
 pub use self::credits::{GRANTS_MAX, TopUpError};
+pub use self::entries::{Entries, Entry, EntryKind};
 pub use self::expiring::{EXPIRIES_MAX, Expiring};
 pub use self::grants::{Grant, Grants};
 pub use self::history::{DAYS_MAX, History, WINDOWS_MAX, WindowTotal};
@@ -108,11 +114,15 @@ pub struct Account {
     pub lines: ThinVec<Line>,
     /// The packed lines of earlier ones.
     pub past_lines: Option<Arc<[u8]>>,
+    /// The days for which its totals are kept. Zero under [old rules](crate::limit::LegacyRules).
+    pub kept_days: u16,
+    /// Present once it has more totals or events than the other fields take, or a correction.
+    pub archive: Option<Arc<Archive>>,
     /// Without metering: `hits` at the start of each day of the running week or month.
     pub hits_before_day: ThinVec<u64>,
     /// The latest top-ups.
     pub grants: Option<Arc<Grants>>,
-    /// Undelivered notices, oldest first.
+    /// The latest undelivered notices, oldest first.
     pub notices: ThinVec<Notice>,
     /// Notices that gave way to newer ones since the last acknowledgement.
     pub notices_dropped: u32,
@@ -208,13 +218,14 @@ impl Account {
     fn close(&mut self, now: Wall) {
         let window = self.window;
         if now >= window.ends && window.hits > 0 {
+            self.archive_oldest_total();
             self.edit_past(|past| past.add_window(window));
             self.note(None, window.hits, now);
             self.window.hits = 0;
         }
     }
 
-    /// All totals, with those of the latest window and date.
+    /// The recent totals, with those of the latest window and date, and without corrections.
     pub fn history(&self) -> History {
         let mut history = self.unpack_past();
         history.add_window(self.window);
@@ -246,14 +257,14 @@ impl Account {
             && self.grants.is_none()
             && self.rolled_over(u64::MAX) == 0
             && self.denied_limit.is_none()
-            && self.notices.is_empty()
+            && !self.has_events()
     }
 
     /// When [`Self::sweep`] has something to do.
     pub(crate) fn due_at(&self) -> Option<Wall> {
         let expiry =
             self.expiring.as_ref().and_then(|_| Some(self.expiring().upcoming().next()?.0));
-        self.ends_at().into_iter().chain(expiry).min()
+        self.ends_at().into_iter().chain(expiry).chain(self.corrections_due_at()).min()
     }
 
     /// When its window must be closed, or else when it may be removed.
@@ -263,14 +274,15 @@ impl Account {
             return Some(ends);
         }
         let kept = match &self.past {
-            _ if self.is_endless && !self.is_empty() || !self.notices.is_empty() => return None,
+            _ if self.is_endless && !self.is_empty() || self.has_events() => return None,
             // The next window may have to carry hits of this one.
             None if self.rollover.is_none() => ends.since(starts),
             _ => {
                 let mut windows = self.history().windows;
                 windows.extend(self.rollover.as_ref().map(|_| self.window));
                 let longest = windows.iter().map(|it| it.ends.since(it.starts)).max();
-                KEPT_MIN.max(longest.unwrap_or_default().saturating_mul(WINDOWS_MAX as u32))
+                let of_windows = longest.unwrap_or_default().saturating_mul(WINDOWS_MAX as u32);
+                KEPT_MIN.max(of_windows).max(self.kept_for())
             }
         };
         Some(ends.plus(kept).max(self.kept_until))
@@ -278,6 +290,10 @@ impl Account {
 
     /// Does what is due, and returns whether the counter stays.
     pub(crate) fn sweep(&mut self, now: Wall) -> bool {
+        if self.corrections_due_at().is_some_and(|due| due <= now) {
+            self.close_corrections(now);
+            return true;
+        }
         if self.expire(now) {
             self.note_thresholds(now);
         }
@@ -299,6 +315,7 @@ impl Account {
         ACCOUNTED_BYTES
             + self.past.as_deref().map_or(0, |past| shared(past.len()))
             + self.past_lines.as_deref().map_or(0, |past| shared(past.len()))
+            + self.archive.as_deref().map_or(0, Archive::bytes)
             + self.grants.as_deref().map_or(0, |all| shared(grants(all)))
             + self.expiring.as_deref().map_or(0, |all| shared(all.len()))
             + self.rollover.as_deref().map_or(0, size_of_val)
@@ -332,6 +349,8 @@ fn edit<T, R>(list: &mut ThinVec<T>, change: impl FnOnce(&mut ThinVec<T>) -> R) 
     result
 }
 
+#[cfg(test)]
+mod archive_tests;
 #[cfg(test)]
 mod books_tests;
 #[cfg(test)]

@@ -5,11 +5,12 @@
 
 use thin_vec::ThinVec;
 
-use super::{Account, WindowTotal, edit, exact_list};
+use super::entries::ENTRIES_PER_PAGE;
+use super::{Account, Entry, WindowTotal, edit, exact_list};
 use crate::limit::{AppliedQuota, Portion, Quota, QuotaNumbers, Storage, Thresholds};
 use crate::time::Wall;
 
-/// Notices that one counter keeps: five days of a daily window. The oldest gives way.
+/// Notices that a counter keeps beside its hits. Older ones wait in its [archive](super::Archive).
 pub const NOTICES_MAX: usize = 16;
 
 /// Other limits whose thresholds a counter remembers.
@@ -34,12 +35,6 @@ pub struct Notice {
 impl Notice {
     /// The bit of [`Account::noted`] for the whole quota.
     pub const EXHAUSTED: u8 = 1 << Thresholds::MAX;
-
-    /// Whether a denial caused it, before the hits had reached the quota.
-    pub fn is_denial(&self) -> bool {
-        self.threshold == Some(Portion::ALL)
-            && self.quota.is_some_and(|quota| quota == 0 || self.window.hits < quota)
-    }
 }
 
 impl Account {
@@ -69,8 +64,24 @@ impl Account {
         AppliedQuota { source: self.source, numbers: Some(numbers) }
     }
 
-    /// Removes the notice of this time.
+    /// The undelivered events, oldest first. A recent total has no lines; see [`Self::closed_total`].
+    pub fn events(&self) -> Vec<Entry> {
+        let mut events = Vec::from_iter(self.archive.iter().flat_map(|it| it.events.iter()));
+        events.extend(self.notices.iter().copied().map(Entry::from));
+        events.sort_by_key(|event| event.at);
+        events
+    }
+
+    /// Whether any event is undelivered.
+    pub(crate) fn has_events(&self) -> bool {
+        !self.notices.is_empty() || self.archive.as_ref().is_some_and(|it| !it.events.is_empty())
+    }
+
+    /// Removes the event of this time.
     pub(crate) fn acknowledge(&mut self, at: Wall) {
+        if self.archive.is_some() && self.notices.iter().all(|notice| notice.at != at) {
+            self.archive_mut().events.remove(at);
+        }
         edit(&mut self.notices, |all| all.retain(|notice| notice.at != at));
         self.notices_dropped = 0;
     }
@@ -156,12 +167,23 @@ impl Account {
         own.enumerate().map(|(at, it)| (1 << at, it)).chain([(Notice::EXHAUSTED, Portion::ALL)])
     }
 
+    /// A time that no waiting event has, because it names the event.
+    pub(super) fn next_event_time(&self, now: Wall) -> Wall {
+        let archived = self.archive.iter().flat_map(|archive| archive.events.iter().rev());
+        let archived = archived.take(ENTRIES_PER_PAGE).map(|event| event.at);
+        let latest = archived.chain(self.notices.last().map(|notice| notice.at)).max();
+        let next = latest.map_or(0, |at| at.as_nanos().saturating_add(1));
+        now.max(Wall::from_nanos(next))
+    }
+
     pub(super) fn note(&mut self, threshold: Option<Portion>, hits: u64, now: Wall) {
         if !self.notifies {
             return;
         }
-        let next = self.notices.last().map(|last| last.at.as_nanos().saturating_add(1));
-        let at = now.max(Wall::from_nanos(next.unwrap_or(0)));
+        let at = self.next_event_time(now);
+        if self.has_final_totals() && self.notices.len() >= NOTICES_MAX {
+            self.archive_oldest_notice();
+        }
         let dropped = u8::from(self.notices.len() >= NOTICES_MAX);
         self.notices_dropped = self.notices_dropped.saturating_add(dropped.into());
         let window = WindowTotal { hits, ..self.window };

@@ -213,7 +213,7 @@ proptest! {
                     granted += hits;
                 }
                 2 => account.spend(&quota, hits.unsigned_abs(), noon(day)),
-                3 => account.roll_back(&quota, hits.unsigned_abs(), noon(day - days)),
+                3 => _ = account.roll_back(&quota, hits.unsigned_abs(), noon(day - days)),
                 _ => day += days,
             }
             hit(&mut account, &quota, 0, day);

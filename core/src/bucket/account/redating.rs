@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use thin_vec::ThinVec;
 
-use super::{Account, WindowTotal, edit};
+use super::{Account, Entry, EntryKind, Span, WindowTotal, edit};
 use crate::limit::{Day, Quota};
 use crate::time::{LogTime, Now, Wall, saturating_nanos};
 
@@ -73,6 +73,7 @@ impl Account {
             return;
         }
         let mut history = self.history();
+        history.windows.splice(..0, self.take_future_totals(now.epoch));
         window.hits = 0;
         let first_moved = history.windows.iter().find(|it| it.ends > now.epoch).map(|it| it.starts);
         for moved in history.windows.extract_if(.., |it| it.ends > now.epoch) {
@@ -101,6 +102,54 @@ impl Account {
         });
         for notice in self.notices.iter_mut().filter(|it| it.window.ends > now.epoch) {
             notice.window = WindowTotal { hits: notice.window.hits, ..window };
+        }
+        self.redate_archive(now.epoch);
+    }
+
+    /// Removes the archive's windows that have not ended, and returns their lines to the counter.
+    fn take_future_totals(&mut self, now: Wall) -> Vec<WindowTotal> {
+        if self.archive.is_none() {
+            return Vec::new();
+        }
+        let mut future = Vec::new();
+        let totals = &mut self.archive_mut().totals;
+        totals.rewrite(|all| future.extend(all.extract_if(.., |it| it.window.ends > now)));
+        // The counter has the lines of the latest archived total until its next hit.
+        let kept = self.all_lines();
+        for line in future.iter().flat_map(|total| &total.lines) {
+            if kept.iter().all(|other| other.span != line.span) {
+                self.lines.push(line.clone());
+            }
+        }
+        future.iter().map(|total| total.window).collect()
+    }
+
+    /// Moves the corrections and events of future windows to the running one, as their hits.
+    fn redate_archive(&mut self, now: Wall) {
+        if self.archive.is_none() {
+            return;
+        }
+        let running = self.window;
+        let today = Span::Day(self.day);
+        let redate = |all: &mut Vec<Entry>| {
+            all.retain(|it| it.kind != EntryKind::Total || it.window.ends <= now);
+            for (number, entry) in (0..).zip(all) {
+                if entry.at > now {
+                    entry.at = now.plus(Duration::from_nanos(number));
+                }
+                if entry.window.ends > now {
+                    entry.window = WindowTotal { hits: entry.window.hits, ..running };
+                    entry.lines.iter_mut().for_each(|line| line.span = line.span.min(today));
+                }
+            }
+        };
+        let archive = self.archive_mut();
+        for list in archive.lists_mut() {
+            list.rewrite(redate);
+            if let Some(lost) = &mut list.lost {
+                lost.ends = lost.ends.min(running.starts);
+                lost.first_day = lost.first_day.min(running.first_day);
+            }
         }
     }
 }

@@ -26,10 +26,16 @@ pub struct Mark {
 }
 
 impl Account {
-    /// Undoes a charge of `hits` at `charged_at`, also if its window has closed since.
-    pub(in crate::bucket) fn roll_back(&mut self, quota: &Quota, hits: u64, charged_at: Now) {
+    /// Undoes a charge of `hits` at `charged_at`, also if its window has closed since. Returns the
+    /// hits that a final total still has, and that a correction must take back.
+    pub(in crate::bucket) fn roll_back(
+        &mut self,
+        quota: &Quota,
+        hits: u64,
+        charged_at: Now,
+    ) -> u64 {
         if charged_at.log < self.purged_at {
-            return;
+            return 0;
         }
         let is_running = charged_at.epoch >= self.window.starts;
         let spent = if self.counts(quota) { hits } else { 0 };
@@ -50,10 +56,14 @@ impl Account {
         if is_running && self.window.hits > 0 {
             let has_day =
                 self.itemizes_totals && self.hits_of_days(self.window.first_day..=day) >= hits;
-            return self.unmeter(hits, if has_day { day } else { self.day });
+            self.unmeter(hits, if has_day { day } else { self.day });
+            return 0;
         }
         if !quota.is_metered {
-            return;
+            return 0;
+        }
+        if self.has_final_totals() {
+            return hits;
         }
         let lower = |window: &mut WindowTotal| {
             if (window.starts..window.ends).contains(&charged_at.epoch) {
@@ -64,6 +74,7 @@ impl Account {
         closed.for_each(|notice| lower(&mut notice.window));
         self.edit_past(|past| past.windows.iter_mut().for_each(lower));
         self.unmeter_days(hits, day);
+        0
     }
 
     pub(super) fn refund(&mut self, quota: &Quota, hits: u64, now: Now) {

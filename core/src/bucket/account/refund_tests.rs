@@ -27,6 +27,7 @@ use Step::{Charge as Hit, Fail, Refund, Reset, Start, TopUp, Wait};
 /// A counter as a store keeps it, beside one that never sees the charges which are rolled back.
 fn play(quota: Quota, steps: &[Step]) -> [Account; 2] {
     let quota = Quota { legacy: LegacyRules::default(), notifies: false, ..quota };
+    let earlier = |at| EarlierCharge { quota: &quota, terms: Terms::new(None, &quota), at };
     let mut both = [Account::default(), Account::default()];
     let (mut running, mut day) = (Vec::new(), 31);
     for (id, &step) in (0..).zip(steps) {
@@ -41,7 +42,7 @@ fn play(quota: Quota, steps: &[Step]) -> [Account; 2] {
             }
             Fail(at) if at < running.len() => {
                 let (hits, charged_at) = running.remove(at);
-                real.roll_back(&quota, hits, charged_at);
+                real.refund_charge(&earlier(charged_at), hits, now.epoch);
             }
             Wait(days) => day = (day + days).min(89),
             _ => {}
@@ -65,9 +66,12 @@ fn play(quota: Quota, steps: &[Step]) -> [Account; 2] {
             }
         }
     }
-    running.into_iter().for_each(|(hits, at)| both[0].roll_back(&quota, hits, at));
+    let end = noon(day).plus(Duration::from_secs(999));
+    for (hits, at) in running {
+        both[0].refund_charge(&earlier(at), hits, end.epoch);
+    }
     for account in &mut both {
-        account.charge(&quota, Charge::Hits(0), noon(day).plus(Duration::from_secs(999)));
+        account.charge(&quota, Charge::Hits(0), end);
     }
     both
 }
@@ -161,7 +165,8 @@ proptest! {
 
 /// The windows with hits, and the sum of the days. A refund stays on the date that it has lowered.
 fn totals(account: &Account) -> (Vec<WindowTotal>, u64) {
-    let History { mut windows, days } = account.history();
-    windows.retain(|it| it.hits > 0);
-    (windows, days.iter().map(|(_, hits)| hits).sum())
+    let by_day: u64 = account.history().days.iter().map(|(_, hits)| hits).sum();
+    let corrections = account.archive.iter().flat_map(|archive| archive.open_corrections.iter());
+    let taken: u64 = corrections.map(|correction| correction.window.hits).sum();
+    (account.corrected_windows(), by_day - taken)
 }

@@ -23,6 +23,7 @@ pub(super) fn monthly(limit: u64, first: u32) -> Quota {
         expires_days_by_date: true,
         has_plain_totals: true,
         has_inexact_refunds: true,
+        rewrites_history: true,
         ..LegacyRules::default()
     };
     Quota { period, storage: Storage::Durable, is_metered: true, notifies: true, legacy, ..plain }
@@ -35,7 +36,12 @@ fn at_level_14(quota: Quota) -> Quota {
 
 /// The quota under the rules of feature levels 16 to 22.
 pub(super) fn at_level_16(quota: Quota) -> Quota {
-    Quota { legacy: LegacyRules { has_inexact_refunds: true, ..LegacyRules::default() }, ..quota }
+    let legacy = LegacyRules {
+        expires_days_by_date: false,
+        has_plain_totals: false,
+        ..monthly(0, 0).legacy
+    };
+    Quota { legacy, ..quota }
 }
 
 pub(super) fn credits(limit: u64) -> Quota {

@@ -12,6 +12,7 @@ pub(super) fn commands(level: u32) -> Vec<Command> {
         expires_days_by_date: level < since::OLD_DAYS,
         has_plain_totals: level < since::BOOKS,
         has_inexact_refunds: true,
+        rewrites_history: true,
         ..LegacyRules::default()
     };
     let period =
@@ -174,7 +175,8 @@ pub(super) fn exact_refund(level: u32, charged_at: Now) -> Vec<Call> {
         return Vec::new();
     };
     let key = Key::from_halves(61, 61);
-    let quota = Quota { legacy: LegacyRules::default(), ..op.quota };
+    let legacy = LegacyRules { rewrites_history: true, ..LegacyRules::default() };
+    let quota = Quota { legacy, ..op.quota };
     let op = |charge| ChargeOp { key, quota, charge, ..(*op).clone() };
     let charge = |it| Command::Charge { charges: vec![op(it)], atomicity: Atomicity::All };
     let expires = Some(Wall::from_nanos(1_800_000_000_000_000_000));
@@ -187,4 +189,30 @@ pub(super) fn exact_refund(level: u32, charged_at: Now) -> Vec<Call> {
         Command::RollBack { charges: vec![op(Charge::Hits(8))], charged_at },
     ];
     all.map(Call::new).into()
+}
+
+/// More windows and events than a counter keeps beside its hits, and two late refunds, of which the
+/// first has become final. They follow `start`, a second apart.
+pub(super) fn final_totals(level: u32, start: Now) -> Vec<Batch> {
+    if level < since::FINAL_TOTALS {
+        return Vec::new();
+    }
+    let plain = Quota::per_unit(10, Unit::Second);
+    let quota = Quota { storage: Storage::Durable, is_metered: true, notifies: true, ..plain };
+    let key = Key::from_halves(62, 62);
+    let charges = vec![ChargeOp { key, quota, ..charging(0, Charge::Hits(2)) }];
+    let at = |second| {
+        let passed = Duration::from_secs(second);
+        Now { log: start.log.plus(passed), epoch: start.epoch.plus(passed) }
+    };
+    let batch = |second| {
+        let charges = charges.clone();
+        let command = match second {
+            20 | 31 => Command::RollBack { charges, charged_at: at(second - 20) },
+            30 => Command::Tick,
+            _ => Command::Charge { charges, atomicity: Atomicity::All },
+        };
+        Batch { at: at(second), session: None, calls: vec![Call::new(command)] }
+    };
+    (0..=20).chain([30, 31]).map(batch).collect()
 }

@@ -9,9 +9,12 @@ use crate::view;
 
 const NO_CLIENT: ErrorDoc = (404, "`no_client`: no client of this name has a record.");
 const NAME: Param = Param::new(Kind::Name).about("The client's name.");
-const FORMAT: Param = Param::new(Kind::OneOf(&["", "json", "csv"])).about(
+const INCOMPLETE: ErrorDoc =
+    (409, "`incomplete_export`: some totals of the period are no longer kept.");
+const FORMAT: Param = Param::new(Kind::OneOf(&["", "json", "csv", "spreadsheet"])).about(
     "`csv` returns up to 50,000 sorted rows without pages, and warnings in the header \
-     `Tollgate-Warning`. Default: `json`.",
+     `Tollgate-Warning`. `spreadsheet` also puts `'` before names that would become numbers or \
+     dates. Default: `json`.",
 );
 
 /// The handler applies the default, because CSV refuses any page size.
@@ -36,7 +39,7 @@ operations! { ClientOperations:
     [POST "/v1/clients", Operator, Billing, Records]
     CreateClient(CreateClientRequest) { dry_run: bool = DRY_RUN } -> view::ClientChanged;
 
-    /// Returns one client with its audit trail.
+    /// Returns one client with its plans and its audit trail.
     [GET "/v1/clients/NAME", Viewer, Billing, Records, CatchUp, Fails(NO_CLIENT)]
     ShowClient { name: String = NAME } -> view::ClientRow;
 
@@ -60,10 +63,11 @@ operations! { ClientOperations:
     ChangeCredits(CreditsRequest) { dry_run: bool = DRY_RUN } -> view::CreditsChanged;
 
     /// Returns the totals of metered counters.
-    [GET "/v1/usage/history", Viewer, Billing, Records, CatchUp, Paged("totals")]
+    [GET "/v1/usage/history", Viewer, Billing, Records, CatchUp, Paged("totals"), Fails(INCOMPLETE)]
     UsageHistory {
-        /// A year, month or day, such as `2026-11`. Selects the windows that start in it. Default:
-        /// `all`.
+        /// A year, month or day, such as `2026-11`. Selects the windows that start in it, and
+        /// their corrections. `all` selects each counter's whole history, and `kept` what is left of
+        /// it. Default: `all`.
         period: Option<String>,
         /// One row per window, per day, or per tier and quota of a window. Default: `window`.
         by: Option<String> = Param::new(Kind::OneOf(&["", "window", "day", "tier"])),
@@ -87,6 +91,17 @@ operations! { ClientOperations:
         after: Option<String> = AFTER,
         limit: usize = EXPORT_SIZE,
     } -> view::CreditBalances;
+
+    /// Returns the plans that clients and API keys have had, with their times.
+    [GET "/v1/usage/plans", Viewer, Billing, Records, CatchUp, Paged("plans")]
+    Plans {
+        /// Filters by client.
+        client: Option<String>,
+        format: Option<String> = FORMAT,
+        after: Option<String> = AFTER,
+        limit: usize = Param::count(0, crate::query::ROWS_MAX)
+            .about("Clients and API keys per page, each with all its plans. Default: 100."),
+    } -> view::Plans;
 
     /// Deletes durable counters with their credits and history.
     [POST "/v1/usage/delete", Admin, Records]

@@ -26,6 +26,9 @@ pub struct ClientRow {
     pub created_at: String,
     /// The time of the last change.
     pub changed_at: String,
+    /// The plans that its record has had, newest first. Only in `GET /v1/clients/NAME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub plans: Vec<PlanRow>,
     /// The latest audit events, newest first. Only in `GET /v1/clients/NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trail: Vec<TrailRow>,
@@ -112,7 +115,7 @@ pub struct UsageHistory {
     /// The value of `after` for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// Warnings, such as a period that is older than the history.
+    /// Warnings, such as a limit that is not metered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -128,7 +131,7 @@ impl UsageHistory {
     }
 }
 
-/// The hits of one metered counter in one window, or on one day.
+/// The hits of one metered counter in one window or on one day, or a later correction of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UsageTotal {
@@ -144,9 +147,12 @@ pub struct UsageTotal {
     pub start: Option<String>,
     /// The window's end, which is not part of it. Null for a day.
     pub end: Option<String>,
-    /// Allowed hits, less refunds.
-    pub used: u64,
-    /// Whether the window has ended, so that the total is final.
+    /// Present in a correction: when a late refund or cost took hits back from the closed window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub corrected_at: Option<String>,
+    /// Allowed hits, less refunds. Negative or zero in a correction.
+    pub used: i64,
+    /// Whether this row is final. A late refund or cost adds a correction, and changes no closed row.
     pub closed: bool,
     /// The caller's tier at the latest of these hits. For hits from before feature level 16, the tier
     /// in the client's record now.
@@ -156,7 +162,45 @@ pub struct UsageTotal {
     /// The quota or starting balance at that hit. Null if it was unlimited, or is unknown.
     pub quota: Option<u64>,
     /// The part of `used` that was estimated, because the response did not report its cost.
-    pub estimated: u64,
+    pub estimated: i64,
+}
+
+/// The response of `GET /v1/usage/plans`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Plans {
+    /// The plans of each client's record, and then those of API keys, each oldest first.
+    pub plans: Vec<PlanRow>,
+    /// The value of `after` for the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// Warnings about missing plans.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// The terms that a client's record, or an API key with a tier or quota, had for some time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "Plan"))]
+pub struct PlanRow {
+    /// The client.
+    pub client: String,
+    /// The API key's ID. Null for the client's record, whose tier replaces that of its keys.
+    pub key: Option<String>,
+    /// When the plan began.
+    pub start: String,
+    /// When it ended, or when its API key expires. Null while it lasts.
+    pub end: Option<String>,
+    /// The tier.
+    pub tier: Option<String>,
+    /// The own quotas, such as `{"monthly": "250000"}`.
+    pub limits: BTreeMap<String, String>,
+    /// The day on which the client's months start. Null means the first, or that this is a key.
+    pub billing_day: Option<u8>,
+    /// `active` or `suspended`.
+    pub status: String,
+    /// The labels in the client's record now.
+    pub labels: BTreeMap<String, String>,
 }
 
 /// The response of `GET /v1/usage/balances`.

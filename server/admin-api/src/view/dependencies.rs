@@ -14,6 +14,43 @@ pub struct Dependencies {
     pub has_tiers: bool,
     /// Whether there are more dependencies than a response can hold.
     pub more: bool,
+    /// The running windows of durable counters, which a change of their limit reaches at once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub running: Vec<RunningWindows>,
+}
+
+/// The running windows of one limit that have the same terms.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RunningWindows {
+    /// The stored name of the limit.
+    pub limit: String,
+    /// The route whose own tier has set their quota, if any.
+    pub route: Option<String>,
+    /// The stored name of their callers' tier.
+    pub tier: Option<String>,
+    /// Whether the callers have their own quotas, which replace the one in `terms`.
+    pub has_own_quota: bool,
+    /// What the active configuration gives them.
+    pub terms: RunningTerms,
+    /// The number of counters.
+    pub count: usize,
+    /// The most hits that one of them has.
+    pub used_max: u64,
+    /// The client of that counter; empty if it has none.
+    pub client: String,
+}
+
+/// The settings of a limit that matter to a running window.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RunningTerms {
+    /// The quota. Null if it is unlimited.
+    pub quota: Option<u64>,
+    /// The value of `rollover`.
+    pub rollover: Option<String>,
+    /// The value of `metered`.
+    pub metered: bool,
 }
 
 /// The API keys, clients or counters that have one dependency.

@@ -31,13 +31,15 @@ pub use self::blocks::{
 };
 pub use self::clients::{
     ClientChanged, ClientRow, Clients, ClockSet, CreditBalance, CreditBalances, CreditGrant,
-    CreditsChanged, TrailRow, UsageDeleted, UsageHistory, UsageTotal,
+    CreditsChanged, PlanRow, Plans, TrailRow, UsageDeleted, UsageHistory, UsageTotal,
 };
 pub use self::cluster::{
     ClusterChanged, ClusterHealth, ClusterView, GatewayView, GroupView, LayoutView, MemberView,
 };
 pub use self::counters::{CounterRow, Counters, LeaseRow, Reset};
-pub use self::dependencies::{Dependencies, Dependency, DependencyKind, DependencyRow};
+pub use self::dependencies::{
+    Dependencies, Dependency, DependencyKind, DependencyRow, RunningTerms, RunningWindows,
+};
 pub use self::keys::{
     KeyChanged, KeyIssued, KeyRow, Keys, KeysImported, RevocationChanged, RevocationRow,
     Revocations, SecretRow, Usage, UsageRow,

@@ -25,7 +25,7 @@ const WINDOWS_MAX = 6;
 export async function fetchHistory(client) {
   const [days, windows] = await Promise.all(
     ["day", "window"].map((by) =>
-      call("GET", `usage/history?${query({ client, by, limit: 1000 })}`),
+      call("GET", `usage/history?${query({ client, by, period: "kept", limit: 1000 })}`),
     ),
   );
   return { days, windows };
@@ -39,9 +39,14 @@ export function historyCard(client, { days, windows }, limits) {
   // The last counter of a full page may be followed by others, whose days are unknown.
   const known = [...windowsOf].filter(([name]) => !days.next || daysOf.has(name));
   const shown = known.sort(([one], [other]) => one.localeCompare(other)).slice(0, CHARTS_MAX);
-  const tools = shown.length > 0 && [
-    button("Download usage", "as CSV", () => save(client, "window")),
-    button("Download by day", "as CSV", () => save(client, "day")),
+  const tools = [
+    shown.length > 0 && [
+      button("Download usage", "as CSV", () => save(client, "history", "", { period: "kept" })),
+      button("Download by day", "as CSV", () =>
+        save(client, "history", "-by-day", { period: "kept", by: "day" }),
+      ),
+    ],
+    button("Download plans", "as CSV", () => save(client, "plans", "-plans", {})),
   ];
   const charts = shown.map(([name, totals]) => {
     const limit = namedLimit(limits, totals[0].limit);
@@ -49,8 +54,8 @@ export function historyCard(client, { days, windows }, limits) {
       "div",
       { class: "series", "data-key": name },
       el("h3", {}, el("bdi", {}, name)),
-      dayChart(everyDay(daysOf.get(name) ?? [], limit?.time_zone)),
-      facts(totals.slice(-WINDOWS_MAX).map(windowTotal)),
+      dayChart(everyDay(corrected(daysOf.get(name) ?? []), limit?.time_zone)),
+      facts(corrected(totals).slice(-WINDOWS_MAX).map(windowTotal)),
     );
   });
   const empty = limits.some((limit) => limit.metered)
@@ -64,6 +69,16 @@ export function historyCard(client, { days, windows }, limits) {
     (windows.next || shown.length < windowsOf.size) &&
       el("p", { class: "note" }, "Some counters are omitted. The download has all of them."),
   );
+}
+
+/** Adds each correction to its total, which comes before it. @param {UsageTotal[]} rows */
+function corrected(rows) {
+  const groups = Map.groupBy(rows, (row) => row.start ?? row.date);
+  return Array.from(groups.values(), (group) => ({
+    ...group[0],
+    used: group.reduce((sum, row) => sum + row.used, 0),
+    estimated: group.reduce((sum, row) => sum + row.estimated, 0),
+  }));
 }
 
 /** @param {UsageTotal} total @returns {[string, string]} */
@@ -96,10 +111,18 @@ function today(timeZone = "UTC") {
   }
 }
 
-/** @param {string} client @param {"window" | "day"} by */
-function save(client, by) {
-  const name = `usage-${client.replace(/[^\p{L}\p{N}_-]+/gu, "_")}${by === "day" ? "-by-day" : ""}.csv`;
-  download(`usage/history?${query({ client, by, format: "csv" })}`, name).catch((error) =>
-    notify(`Cannot download the usage: ${error.message}`, "bad"),
+/**
+ * Saves an export for a spreadsheet, and says if older totals are missing from it.
+ * @param {string} client
+ * @param {"history" | "plans"} report
+ * @param {string} suffix The end of the file's name.
+ * @param {Record<string, string>} parameters
+ */
+async function save(client, report, suffix, parameters) {
+  const name = `usage-${client.replace(/[^\p{L}\p{N}_-]+/gu, "_")}${suffix}.csv`;
+  const path = `usage/${report}?${query({ client, format: "spreadsheet", ...parameters })}`;
+  await download(path, name).then(
+    (warning) => warning && notify(`The download may be incomplete: ${warning}`, "bad"),
+    (error) => notify(`Cannot download the usage: ${error.message}`, "bad"),
   );
 }

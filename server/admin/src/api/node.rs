@@ -32,7 +32,7 @@ impl Handle<op::Status> for &Api {
 impl Handle<op::Dependencies> for &Api {
     async fn handle(self, _: op::Dependencies, _: &Call) -> ApiResult<view::Dependencies> {
         self.node.decider.ledger().catch_up(Groups::ALL).await.map_err(DecideError::from)?;
-        let mut census = Census::new(&self.node.decider, &|_| true);
+        let mut census = Census::new(&self.node.decider, &|_| true).with_running_windows();
         census.read_counters(Groups::ALL).await?;
         census.read_records();
         Ok(census.finish())

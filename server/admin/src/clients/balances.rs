@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use tollgate_admin_api::op;
+use tollgate_admin_api::usage_csv::{self, Reader};
 use tollgate_admin_api::view::{CreditBalance, CreditBalances, CreditGrant};
-use tollgate_admin_api::{op, usage_csv};
 use tollgate_core::bucket::{Account, Grant};
 use tollgate_core::limit::{Quota, Window};
 use tollgate_service::respond::FullResponse;
@@ -22,7 +23,7 @@ impl Handle<op::Balances> for ClientHandler<'_> {
         let query = &ExportQuery::new(op)?;
         let active = self.decider.snapshot();
         let has_grants = query.client.is_some() && !query.is_csv;
-        let row = |counter: Exported<'_>| vec![balance(&active, counter, has_grants)];
+        let row = |counter: Exported<'_>| Ok(vec![balance(&active, counter, has_grants)]);
         let mut page = self.export(query, &active, |account| account.is_endless, row).await?;
         page.warnings
             .extend(query.name.as_ref().and_then(|name| credit_limit(&active, name).err()));
@@ -30,9 +31,13 @@ impl Handle<op::Balances> for ClientHandler<'_> {
     }
 
     fn encoder(op: &op::Balances) -> fn(&CreditBalances) -> FullResponse {
-        match op.format.as_deref() {
-            Some("csv") => |page| csv(usage_csv::write_balances(&page.balances), &page.warnings),
-            _ => json,
+        fn write(page: &CreditBalances, reader: Reader) -> FullResponse {
+            csv(usage_csv::write_balances(&page.balances, reader), &page.warnings)
+        }
+        match Reader::of_format(op.format.as_deref()) {
+            Some(Reader::Program) => |page| write(page, Reader::Program),
+            Some(Reader::Spreadsheet) => |page| write(page, Reader::Spreadsheet),
+            None => json,
         }
     }
 }

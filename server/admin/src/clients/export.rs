@@ -6,6 +6,7 @@ use std::sync::Arc;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, StatusCode};
 use tollgate_admin_api::op;
+use tollgate_admin_api::usage_csv::Reader;
 use tollgate_auth::{Aliases, Client};
 use tollgate_core::bucket::Account;
 use tollgate_core::descriptor::Entry;
@@ -63,17 +64,11 @@ impl ExportQuery {
     /// The export of balances has no other parameters.
     pub(super) fn new(op: op::Balances) -> ApiResult<Self> {
         let op::Balances { client, name, format, after, limit } = op;
-        let is_csv = format.as_deref() == Some("csv");
-        if is_csv && limit > 0 {
-            let message =
-                "`limit` is the size of a page, and CSV has none; select a limit with `name`";
-            return Err(ApiError::bad_request(message));
-        }
+        let is_csv = Reader::of_format(format.as_deref()).is_some();
+        let rows = page_size(is_csv, limit)?;
         let invalid =
             || ApiError::bad_request("invalid `after`: pass the `next` value of the previous page");
         let after = after.map(|it| AccountCursor::parse(&it).ok_or_else(invalid));
-        let default = if is_csv { CSV_ROWS_MAX } else { ROWS_DEFAULT };
-        let rows = if limit > 0 { limit } else { default };
         Ok(Self { client, name, after: after.transpose()?.unwrap_or_default(), rows, is_csv })
     }
 
@@ -151,7 +146,7 @@ impl ClientHandler<'_> {
         query: &ExportQuery,
         active: &ActiveConfig,
         has_rows: fn(&Account) -> bool,
-        mut rows_of: impl FnMut(Exported<'_>) -> Vec<R>,
+        mut rows_of: impl FnMut(Exported<'_>) -> ApiResult<Vec<R>>,
     ) -> ApiResult<Page<R>> {
         let ledger = self.decider.ledger();
         let after = ledger.resume_at(query.after).ok_or_else(|| {
@@ -175,7 +170,7 @@ impl ClientHandler<'_> {
                     has_truncated = true;
                     continue;
                 }
-                rows.extend(rows_of(counter));
+                rows.extend(rows_of(counter)?);
                 // On a machine with few cores, a worker may be waiting for this one.
                 if key.low().is_multiple_of(COUNTERS_PER_TURN) {
                     std::thread::yield_now();
@@ -188,9 +183,7 @@ impl ClientHandler<'_> {
             tokio::task::yield_now().await;
         }
         if query.is_csv && cursor.is_some() {
-            let message =
-                "the CSV would be too long; set `client`, or run `tollgate usage` with `-o csv`";
-            return Err(ApiError::bad_request(message));
+            return Err(csv_too_long());
         }
         let truncated = "counters with truncated labels may be this client's; export all clients";
         let warnings = has_truncated.then(|| truncated.to_owned()).into_iter().chain(skipped);
@@ -217,6 +210,24 @@ impl ClientHandler<'_> {
             (result, _) => result.map(|()| (Groups::ALL, None)),
         }
     }
+}
+
+/// The size of a page, for the parameter `limit`.
+pub(super) fn page_size(is_csv: bool, limit: usize) -> ApiResult<usize> {
+    match limit {
+        0 if is_csv => Ok(CSV_ROWS_MAX),
+        0 => Ok(ROWS_DEFAULT),
+        _ if is_csv => Err(ApiError::bad_request(
+            "`limit` is the size of a page, and CSV has none; select a limit with `name`",
+        )),
+        _ => Ok(limit),
+    }
+}
+
+pub(super) fn csv_too_long() -> ApiError {
+    ApiError::bad_request(
+        "the CSV would be too long; set `client`, or run `tollgate usage` with `-o csv`",
+    )
 }
 
 pub(super) fn csv(text: String, warnings: &[String]) -> FullResponse {

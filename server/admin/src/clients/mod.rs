@@ -8,6 +8,8 @@ mod export;
 mod history;
 #[cfg(test)]
 mod model_tests;
+mod period;
+mod plans;
 mod purge;
 mod request;
 
@@ -48,7 +50,7 @@ impl Handle<op::ListClients> for ClientHandler<'_> {
             let labels = client.labels.iter().map(|(name, value)| format!("{name}={value}"));
             let mut texts = std::iter::once(client.name.to_string()).chain(labels);
             tier.is_none_or(|tier| client.tier.as_deref() == Some(tier))
-                && op.status.as_ref().is_none_or(|wanted| wanted == status(client))
+                && op.status.as_ref().is_none_or(|wanted| wanted == status(client.is_suspended))
                 && part
                     .as_ref()
                     .is_none_or(|part| texts.any(|text| text.to_lowercase().contains(part)))
@@ -74,7 +76,9 @@ impl Handle<op::ShowClient> for ClientHandler<'_> {
             action,
             detail,
         };
+        let plans = self.registry.plans_of_client(name).into_iter().rev();
         Ok(ClientRow {
+            plans: plans.map(|plan| self.plan_row(plan)).collect(),
             trail: self.registry.trail(name).into_iter().rev().map(row).collect(),
             ..self.row(&client)
         })
@@ -194,7 +198,9 @@ impl ClientHandler<'_> {
             let store = async {
                 match (&before, &after) {
                     (_, Some(client)) => self.registry.put_client(client, revision, &entry).await,
-                    (Some(client), None) => self.registry.delete_client(client, revision).await,
+                    (Some(client), None) => {
+                        self.registry.delete_client(client, revision, now).await
+                    }
                     (None, None) => Ok(true),
                 }
             };
@@ -235,17 +241,18 @@ impl ClientHandler<'_> {
             billing_day: client.billing_day,
             labels: client.labels.clone(),
             providers: caller::texts(&client.providers),
-            status: status(client).to_owned(),
+            status: status(client.is_suspended).to_owned(),
             created_at: rfc3339(client.created),
             changed_at: rfc3339(client.changed),
+            plans: Vec::new(),
             trail: Vec::new(),
             warnings: warnings::client(&self.decider.active(), client),
         }
     }
 }
 
-const fn status(client: &Client) -> &'static str {
-    if client.is_suspended { "suspended" } else { "active" }
+const fn status(is_suspended: bool) -> &'static str {
+    if is_suspended { "suspended" } else { "active" }
 }
 
 /// Only an operator chooses the client of an API key, whereas an issuer can name any.
@@ -276,7 +283,7 @@ fn default_providers(
 
 /// A client in an audit event: `status=active tier=pro monthly=250000`.
 fn describe(client: &Client) -> Vec<String> {
-    let mut parts = vec![format!("status={}", status(client))];
+    let mut parts = vec![format!("status={}", status(client.is_suspended))];
     parts.extend(client.tier.iter().map(|tier| format!("tier={}", quote(tier))));
     parts.extend(client.billing_day.map(|day| format!("billing_day={day}")));
     parts.push(format!("providers={}", quote(&client.providers.join(","))));

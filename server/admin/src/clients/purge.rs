@@ -72,7 +72,10 @@ impl Handle<op::DeleteUsage> for ClientHandler<'_> {
                 for updates in updates.chunks(DELETED_PER_COMMAND) {
                     self.decider.update_accounts(updates.to_vec()).await?;
                 }
-                Ok::<_, DecideError>(())
+                if limit.is_empty() {
+                    self.registry.delete_plans(&client).await?;
+                }
+                Ok::<_, ApiError>(())
             };
             audit::track(deleting, |_| true, || log(audit::write_unknown)).await?;
             log(audit::write);

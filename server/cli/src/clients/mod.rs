@@ -1,6 +1,6 @@
 //! `tollgate clients`: the records of customers.
 
-mod render;
+pub(super) mod render;
 
 use clap::{Args, Subcommand};
 use tollgate_admin_api::op::{self, ClientStatus};
@@ -47,7 +47,7 @@ Examples:
 
 const SHOW_HELP: &str = "\
 Examples:
-  tollgate clients show acme    the record and its audit trail
+  tollgate clients show acme    the record, its plans and its audit trail
   tollgate usage --client acme  its quotas";
 
 const SUSPEND_HELP: &str = "\
@@ -119,7 +119,7 @@ enum ClientsCommand {
         #[arg(long, value_name = "NAME")]
         after: Option<String>,
     },
-    /// Show one client and its audit trail
+    /// Show one client, its plans and its audit trail
     #[command(after_help = SHOW_HELP)]
     Show {
         /// Name of the client

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients, TrailRow};
+use tollgate_admin_api::view::{ClientChanged, ClientRow, Clients, PlanRow, TrailRow};
 
 use crate::output::{Cell, Style, Table, Tone, cell, sanitize};
 
@@ -36,11 +36,34 @@ pub(super) fn detail(client: &ClientRow, style: &Style) -> String {
     let mut text =
         format!("{}\n{}", style.tone(Tone::Heading, sanitize(&client.name)), fields(client));
     text.push_str(&format!("  {:<13}{}\n", "created", sanitize(&client.created_at)));
+    // The fields above have the only plan.
+    if client.plans.len() > 1 {
+        text.push_str(&format!("\n{}", plans(&client.plans, style)));
+    }
     let mut trail = Table::new(&["TIME", "WHO", "ACTION", "CHANGE"]);
     for TrailRow { at, who, action, detail } in &client.trail {
         trail.row([at, who, action, detail].map(String::clone));
     }
     format!("{text}\n{}", trail.text(style, "No audit events"))
+}
+
+pub(crate) fn plans(plans: &[PlanRow], style: &Style) -> String {
+    let key = if plans.iter().all(|plan| plan.key.is_none()) { "+KEY" } else { "KEY" };
+    let mut table =
+        Table::new(&["CLIENT", key, "START", "END", "TIER", "LIMITS", ">BILLING DAY", "STATUS"]);
+    for plan in plans {
+        table.row([
+            plan.client.clone(),
+            cell(plan.key.as_ref()),
+            plan.start.clone(),
+            cell(plan.end.as_ref()),
+            cell(plan.tier.as_ref()),
+            pairs(&plan.limits),
+            cell(plan.billing_day),
+            plan.status.clone(),
+        ]);
+    }
+    table.text(style, "No client or API key has a plan")
 }
 
 pub(super) fn change(

@@ -72,7 +72,8 @@ Examples:
 
 const PURGE_HELP: &str = "\
 Unlike `reset`, this cannot be undone, and it requires the role `admin`. Export
-the totals first with `tollgate usage --period all -o csv`.
+the totals first with `tollgate usage --period kept -o csv`. With `--client` and
+without `--limit`, it also deletes the client's earlier plans.
 
 Examples:
   tollgate counters purge --client acme --dry-run  count a client's counters

@@ -66,7 +66,7 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawWeekday"))]
     pub(crate) week_start: Option<RawWeekday>,
-    /// Keeps each counter's totals of its last 13 windows and 62 days with hits. Default: false.
+    /// Keeps each counter's totals for at least 62 days, and a month's for 13 months. Default: false.
     ///
     /// It needs a fixed window, `mode: exact` and a data directory. See
     /// `docs/concepts/billing.md#usage-history`.

@@ -5,6 +5,7 @@
 
 mod baseline;
 mod finding;
+mod running;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub struct Definitions {
     routes: BTreeSet<Arc<str>>,
     /// By limit and key, the routes, tiers and providers that routes count by.
     counted_names: BTreeMap<Arc<str>, BTreeMap<Arc<str>, LimitAttribute>>,
+    /// By route and name, the limits to which a route gives its own tiers.
+    route_tiers: BTreeMap<Arc<str>, BTreeMap<Arc<str>, RouteLimit>>,
     renames: Arc<Renames>,
     retired: Arc<[String]>,
     /// Whether a tier must be defined. In a deployment without `tiers`, it is only a label.
@@ -42,12 +45,20 @@ impl Definitions {
             let keys = limit.by.iter().filter(|(_, by)| matches!(by, Route | Tier | Provider));
             counted_names.entry(Arc::clone(limit.stored_name())).or_default().extend(keys.cloned());
         }
+        let mut route_tiers = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (_, rule) in &config.routes {
+            for limit in rule.limits.iter().filter(|it| !it.tiers.of_route().is_empty()) {
+                let limits = route_tiers.entry(Arc::clone(&rule.id)).or_default();
+                limits.insert(Arc::clone(&limit.name), limit.clone());
+            }
+        }
         Self {
             limits: config.named.iter().map(|it| (Arc::clone(&it.name), it.clone())).collect(),
             tiers: Arc::clone(&config.tiers),
             providers: config.providers.iter().map(|it| Arc::clone(&it.name)).collect(),
             routes: config.routes.iter().map(|(_, rule)| Arc::clone(&rule.id)).collect(),
             counted_names,
+            route_tiers,
             renames: Arc::clone(&config.renames),
             retired: Arc::clone(&config.retired_limits),
             has_tiers: !config.tiers.is_empty(),

@@ -113,7 +113,7 @@ fn resource(
     let reset =
         reset_after.max(ban).filter(|_| quota.length().is_some()).map(|after| now.plus(after));
     let bucket = quota.is_metered.then(|| ledger.bucket(operation.key)).flatten();
-    let windows = bucket.and_then(|it| Some(it.account()?.history().windows)).unwrap_or_default();
+    let windows = bucket.and_then(|it| Some(it.account()?.corrected_windows())).unwrap_or_default();
     let total =
         |it: WindowTotal| Total { start: rfc3339(it.starts), end: rfc3339(it.ends), used: it.hits };
     // A window ends on a whole second, which the two clocks miss by a moment.

@@ -155,8 +155,13 @@ impl AccountReader<'_> {
         };
         let store = match &self.ledger.backend {
             Backend::Local(local) => {
-                self.time = self.ledger.local_now().epoch;
-                return Ok(local.shards.get(from.shard).map(|it| next(read(it.lock().accounts()))));
+                let Some(shard) = local.shards.get(from.shard) else { return Ok(None) };
+                let now = self.ledger.local_now();
+                let mut shard = shard.lock();
+                // A hit that has read the clock earlier must not reach a window that has now closed.
+                shard.sweep(0, now);
+                self.time = now.epoch;
+                return Ok(Some(next(read(shard.accounts()))));
             }
             Backend::Replicated(store) if from.group < store.group_count() => store,
             Backend::Replicated(_) | Backend::Agent(_) => return Ok(None),

@@ -4,7 +4,7 @@ use aws_lc_rs::digest;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 use tollgate_config::WebhookEvent;
-use tollgate_core::bucket::{Line, Notice, Span};
+use tollgate_core::bucket::{Account, Entry, EntryKind, Line, Span};
 use tollgate_core::key::Key;
 use tollgate_core::plan::Label;
 use tollgate_core::store::DurableCounter;
@@ -32,9 +32,10 @@ pub(super) enum Source {
 /// A waiting event.
 pub(super) struct Event {
     pub(super) id: EventId,
+    /// The name under which a webhook asks for it.
     pub(super) kind: WebhookEvent,
     pub(super) at: Wall,
-    notice: Option<Notice>,
+    entry: Option<Entry>,
 }
 
 impl Source {
@@ -42,29 +43,29 @@ impl Source {
     pub(super) fn events(&self) -> Vec<Event> {
         match self {
             Self::Counter(key, counter) => {
-                let event = |notice: &Notice| Event {
-                    id: EventId::Notice(*key, notice.at),
-                    kind: notice
-                        .threshold
-                        .map_or(WebhookEvent::WindowClosed, |_| WebhookEvent::ThresholdReached),
-                    at: notice.at,
-                    notice: Some(*notice),
+                let event = |entry: Entry| Event {
+                    id: EventId::Notice(*key, entry.at),
+                    kind: match entry.kind {
+                        EntryKind::Threshold(_) => WebhookEvent::ThresholdReached,
+                        // Whoever bills a total needs its corrections.
+                        EntryKind::Total | EntryKind::Correction => WebhookEvent::WindowClosed,
+                    },
+                    at: entry.at,
+                    entry: Some(entry),
                 };
-                counter.account().iter().flat_map(|account| &account.notices).map(event).collect()
+                counter.account().into_iter().flat_map(Account::events).map(event).collect()
             }
             Self::Rollout(ended) => {
                 let (id, at) = (EventId::Rollout(ended.key.clone()), ended.rollout.changed);
-                vec![Event { id, kind: WebhookEvent::RolloutEnded, at, notice: None }]
+                vec![Event { id, kind: WebhookEvent::RolloutEnded, at, entry: None }]
             }
         }
     }
 
     /// The body of one of its events.
     pub(super) fn body(&self, event: &Event, authorization: &Authorization) -> String {
-        let data = match (self, &event.notice) {
-            (Self::Counter(_, counter), Some(notice)) => {
-                counter_data(counter, notice, authorization)
-            }
+        let data = match (self, &event.entry) {
+            (Self::Counter(_, counter), Some(entry)) => counter_data(counter, entry, authorization),
             (Self::Rollout(ended), _) => {
                 let rollout = &ended.rollout;
                 let is_promoted = rollout.state.phase == Phase::Promoted;
@@ -78,7 +79,11 @@ impl Source {
             }
             (Self::Counter(..), None) => Value::Null,
         };
-        json!({"type": event.kind, "timestamp": rfc3339(event.at), "data": data}).to_string()
+        let kind = match &event.entry {
+            Some(Entry { kind: EntryKind::Correction, .. }) => json!("usage.corrected"),
+            _ => json!(event.kind),
+        };
+        json!({"type": kind, "timestamp": rfc3339(event.at), "data": data}).to_string()
     }
 }
 
@@ -98,41 +103,55 @@ impl Event {
     }
 }
 
-fn counter_data(counter: &DurableCounter, notice: &Notice, authorization: &Authorization) -> Value {
+fn counter_data(counter: &DurableCounter, entry: &Entry, authorization: &Authorization) -> Value {
     let name = CounterName::parse(&counter.text);
     let values = name.iter().flat_map(|name| &name.values);
     let values: Map<_, _> = values.map(|it| (it.key.to_owned(), it.value.into())).collect();
     let client = name.as_ref().and_then(CounterName::client);
     let record = client.and_then(|client| authorization.client(client));
     // Credits have windows only for their history.
-    let has_window =
-        notice.threshold.is_none() || counter.account().is_some_and(|it| !it.is_endless);
+    let has_window = !matches!(entry.kind, EntryKind::Threshold(_))
+        || counter.account().is_some_and(|it| !it.is_endless);
     let mut data = json!({
         "limit": name.as_ref().map(|name| authorization.renames.limits.current(name.limit)),
         "client": client,
         "labels": record.map(|record| record.labels.clone()).unwrap_or_default(),
         "values": values,
-        "used": notice.window.hits,
-        "quota": notice.quota,
-        "window_start": has_window.then(|| rfc3339(notice.window.starts)),
-        "window_end": has_window.then(|| rfc3339(notice.window.ends)),
+        "used": entry.window.hits,
+        "quota": entry.quota,
+        "window_start": has_window.then(|| rfc3339(entry.window.starts)),
+        "window_end": has_window.then(|| rfc3339(entry.window.ends)),
     });
-    if let Some(threshold) = notice.threshold {
+    if let EntryKind::Threshold(threshold) = entry.kind {
         data["threshold"] = threshold.percent().into();
         if let Some(hits) = threshold.hits() {
             data["threshold_remaining"] = hits.into();
         }
-        data["denied"] = notice.is_denial().into();
-    } else if let Some(account) = counter.account() {
-        let span = Span::window(notice.window.starts);
-        let line = Line::sum(&account.all_lines(), span, notice.window.hits);
-        data["estimated"] = line.estimated.into();
+        data["denied"] = entry.is_denial().into();
+    } else {
+        let line = line_of(entry, counter.account());
+        let sign = if entry.kind == EntryKind::Correction { -1 } else { 1 };
+        data["used"] = (sign * 0_i64.saturating_add_unsigned(line.hits)).into();
+        data["estimated"] = (sign * 0_i64.saturating_add_unsigned(line.estimated)).into();
         let tier = line.terms.as_ref().and_then(|terms| terms.tier.as_deref());
         data["tier"] = tier.map(|tier| authorization.renames.tiers.current(tier)).into();
-        data["quota"] = line.terms.map_or(notice.quota, |terms| terms.quota).into();
+        data["quota"] = line.terms.map_or(entry.quota, |terms| terms.quota).into();
     }
     if name.is_none_or(|name| name.is_truncated) {
         data["counter"] = Label::printable(&counter.text).into();
     }
     data
+}
+
+/// The hits of a total or a correction, with their terms.
+fn line_of(entry: &Entry, account: Option<&Account>) -> Line {
+    let span = Span::window(entry.window.starts);
+    match &entry.lines[..] {
+        [line] if entry.kind == EntryKind::Correction => line.clone(),
+        [] => {
+            let total = account.and_then(|account| account.closed_total(entry.window.starts));
+            Line::sum(&total.map(|total| total.lines).unwrap_or_default(), span, entry.window.hits)
+        }
+        lines => Line::sum(lines, span, entry.window.hits),
+    }
 }

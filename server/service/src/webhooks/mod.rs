@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{Stream, StreamExt as _, stream};
+use tokio::task::yield_now;
 use tokio::time::sleep;
 use tollgate_config::Webhook;
 use tollgate_core::command::{AccountAction, AccountUpdate};
@@ -38,8 +39,11 @@ const UNWANTED_AGE_MAX: Duration = Duration::from_secs(600);
 /// How long an acknowledged event stays marked as delivered: a sender may still have a copy of it.
 const REMEMBERED_FOR: Duration = Duration::from_secs(600);
 
-/// Counters that are read without a pause, and whose events are acknowledged in one command.
+/// Counters that are read without a pause.
 const COUNTERS_PER_STEP: usize = 256;
+
+/// Events that one command acknowledges.
+const EVENTS_PER_COMMAND: usize = 256;
 
 /// Delivers events whenever it is this node's turn. Never returns.
 pub async fn deliver(decider: &Decider, registry: &Registry) {
@@ -137,8 +141,18 @@ impl Outbox<'_> {
                 {
                     overflown += counter.account().map_or(0, |it| u64::from(it.notices_dropped));
                 }
+                // One counter can have thousands of events.
+                yield_now().await;
             }
-            if self.decider.update_accounts(updates).await.is_ok() {
+            let mut is_acknowledged = true;
+            for updates in updates.chunks(EVENTS_PER_COMMAND) {
+                if self.decider.update_accounts(updates.to_vec()).await.is_err() {
+                    is_acknowledged = false;
+                    break;
+                }
+                yield_now().await;
+            }
+            if is_acknowledged {
                 report_dropped("expired", expired);
                 report_dropped("overflow", overflown);
             }

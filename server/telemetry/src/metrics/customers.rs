@@ -21,7 +21,7 @@ declare_metrics! {
     };
     /// Events that a webhook will never get. Alert on any increase.
     DROPPED: Counter = "tollgate_webhook_events_dropped_total" {
-        reason: "`expired` (undelivered for three days), `overflow` (a counter had 16 newer events)",
+        reason: "`expired` (undelivered for three days), `overflow` (a counter's waiting events exceeded 256 KiB)",
     };
 }
 

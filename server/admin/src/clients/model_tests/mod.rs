@@ -138,3 +138,25 @@ fn reference_finds_planted_defects() {
         run(found.expect("a history that shows the defect"), &Files::new(None), None).unwrap();
     }
 }
+
+#[test]
+fn export_is_complete_or_fails() {
+    let files = Files::new(None);
+    let mut product = Product::new(&files, 1, false, None);
+    assert!(product.top_up(1, 1_000, None).is_some());
+    product.set_tier(true);
+    // A request of three hits on each day from 1 January to 11 March.
+    for _ in 0..70 {
+        assert_eq!(product.start(Kind::Fixed), 200);
+        product.end(0, Ending::Complete(0));
+        product.wait(1);
+    }
+    assert_eq!(product.exported("period=all"), Ok(3 * 70));
+    assert_eq!(product.exported("by=day&period=2027-02"), Ok(3 * 28));
+    assert_eq!(product.exported("by=day&period=kept"), Ok(3 * 63));
+    for period in ["all", "2027-01", "2027-01-07"] {
+        let error = product.exported(&format!("by=day&period={period}")).unwrap_err();
+        assert!(error.contains("from 2027-01-08 on"), "{error}");
+    }
+    assert!(product.exported("period=2026-01").is_err());
+}

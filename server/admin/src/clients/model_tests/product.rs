@@ -1,5 +1,6 @@
 //! Drives a node's own code on a manual clock: routes, holds, the admin handlers and the storage.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -238,15 +239,26 @@ impl<'a> Product<'a> {
         self.reload(self.file);
     }
 
+    /// The sum of an export's rows, or its error.
+    pub(super) fn exported(&self, query: &str) -> Result<i64, String> {
+        let history = handle(self.clients(), with_query::<op::UsageHistory>(query));
+        Ok(history.map_err(|error| error.message)?.totals.iter().map(|row| row.used).sum())
+    }
+
     pub(super) fn books(&self) -> Books {
         let history = handle(self.clients(), with_query::<op::UsageHistory>("by=tier"));
-        let totals = history.unwrap().totals.into_iter().map(|it| {
-            ((it.limit, it.date, it.tier.unwrap(), it.quota.unwrap()), [it.used, it.estimated])
-        });
+        let mut totals = BTreeMap::<_, [u64; 2]>::new();
+        for row in history.unwrap().totals {
+            let terms = (row.limit, row.date, row.tier.unwrap(), row.quota.unwrap());
+            let [used, estimated] = totals.entry(terms).or_default();
+            *used = used.checked_add_signed(row.used).unwrap();
+            *estimated = estimated.checked_add_signed(row.estimated).unwrap();
+        }
+        totals.retain(|_, sums| *sums != [0, 0]);
         let page = handle(self.clients(), with_query::<op::Balances>("")).unwrap();
         let credits = &page.balances[0];
         Books {
-            totals: totals.collect(),
+            totals,
             balance: credits.balance,
             bought: credits.bought,
             expired: credits.expired.unwrap_or(0),

@@ -23,7 +23,7 @@ use super::{in_file, saved};
 use crate::ledger::LocalLedger;
 
 /// More than a counter with every bound reached.
-const RECORD_BYTES_MAX: usize = 512 << 10;
+const RECORD_BYTES_MAX: usize = 2 << 20;
 
 /// What a replay found, apart from counters and damage.
 #[derive(Default)]
