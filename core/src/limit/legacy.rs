@@ -29,8 +29,9 @@ pub struct LegacyRules {
     /// Below level 23, a rollback can take the hits of later charges, or return the wrong kind of
     /// credits.
     pub has_inexact_refunds: bool,
-    /// Below level 24, a token bucket rounds the time of each hit up, a full store has no provisional
-    /// counters, and a top-up displaces the oldest ID however young that is.
+    /// Below level 24, a token bucket rounds the time of each hit up, and a full store has no
+    /// provisional counters. A top-up displaces the oldest ID however young that is. A late refund
+    /// lowers a closed total, and a counter keeps only its last 13 windows and 16 events.
     pub precedes_level_24: bool,
 }
 

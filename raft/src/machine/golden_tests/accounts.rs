@@ -188,3 +188,29 @@ pub(super) fn exact_refund(level: u32, charged_at: Now) -> Vec<Call> {
     ];
     all.map(Call::new).into()
 }
+
+/// More windows and events than a counter keeps beside its hits, and two late refunds, of which the
+/// first has become final. They follow `start`, a second apart.
+pub(super) fn final_totals(level: u32, start: Now) -> Vec<Batch> {
+    if level < since::SAFE_COUNTING {
+        return Vec::new();
+    }
+    let plain = Quota::per_unit(10, Unit::Second);
+    let quota = Quota { storage: Storage::Durable, is_metered: true, notifies: true, ..plain };
+    let key = Key::from_halves(62, 62);
+    let charges = vec![ChargeOp { key, quota, ..charging(0, Charge::Hits(2)) }];
+    let at = |second| {
+        let passed = Duration::from_secs(second);
+        Now { log: start.log.plus(passed), epoch: start.epoch.plus(passed) }
+    };
+    let batch = |second| {
+        let charges = charges.clone();
+        let command = match second {
+            20 | 31 => Command::RollBack { charges, charged_at: at(second - 20) },
+            30 => Command::Tick,
+            _ => Command::Charge { charges, atomicity: Atomicity::All },
+        };
+        Batch { at: at(second), session: None, calls: vec![Call::new(command)] }
+    };
+    (0..=20).chain([30, 31]).map(batch).collect()
+}

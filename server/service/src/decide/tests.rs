@@ -85,15 +85,16 @@ fn wall_clock_steps_leave_windows_unchanged(kind: LedgerKind) {
 }
 
 fn full_ledger_is_an_error(kind: LedgerKind) {
-    // Each key has its limit spent.
-    let bounds = ShardBounds { keys_max: 256, bytes_max: 1 << 30 };
+    // Each key has its limit spent, and no shard has room for a provisional counter.
+    let keys_max = if kind == LedgerKind::Local { 4 } else { 256 };
+    let bounds = ShardBounds { keys_max, bytes_max: 1 << 30 };
     let (_, decider) = decider(kind, active(1, Unit::Day), bounds);
     let results: Vec<_> = (0..4_096).map(|i| check(&decider, &i.to_string())).collect();
     let allowed = results.iter().filter(|result| **result == Ok(Code::Ok)).count();
     let refused = results.iter().filter(|result| result.is_err()).count();
-    assert_eq!((allowed, refused), (256, 4_096 - 256));
-    assert_eq!(decider.totals().keys, 256);
-    assert_eq!(decider.totals().stats.refused, 4_096 - 256);
+    assert_eq!((allowed, refused), (keys_max, 4_096 - keys_max));
+    assert_eq!(decider.totals().keys, keys_max);
+    assert_eq!(decider.totals().stats.refused, 4_096 - keys_max as u64);
 }
 
 #[test]
