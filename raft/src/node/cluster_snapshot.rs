@@ -5,7 +5,7 @@
 //! cannot be resumed as the node that wrote it.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -30,12 +30,7 @@ type Snapshot = SnapshotOf<TypeConfig, SnapshotData>;
 
 /// Writes every group into `dir`, which must be empty or absent. Returns those that may be stale.
 pub(super) async fn write_snapshot(node: &NodeInner, dir: PathBuf) -> Result<Vec<GroupId>, String> {
-    if dir.read_dir().is_ok_and(|mut files| files.next().is_some()) {
-        return Err(format!(
-            "the snapshot directory {} is not empty; choose a new or empty directory",
-            dir.display()
-        ));
-    }
+    require_empty(&dir)?;
     if let Some(reason) = node.update_fence().filter(|_| node.running().is_some()) {
         return Err(reason);
     }
@@ -70,6 +65,16 @@ pub(super) async fn write_snapshot(node: &NodeInner, dir: PathBuf) -> Result<Vec
          stop the members and use `tollgate salvage`",
         missing.join(", ")
     ))
+}
+
+fn require_empty(dir: &Path) -> Result<(), String> {
+    if dir.read_dir().is_ok_and(|mut files| files.next().is_some()) {
+        return Err(format!(
+            "the snapshot directory {} is not empty; choose a new or empty directory",
+            dir.display()
+        ));
+    }
+    Ok(())
 }
 
 /// The best log of a group that this node keeps from an earlier incarnation.
@@ -109,6 +114,8 @@ async fn copy_stored(node: &NodeInner, dir: PathBuf) -> Result<Vec<GroupId>, Str
         copies.extend(reader.best(group).await.map_err(failed)?);
     }
     drop(guard);
+    // Reading takes long enough for another snapshot to finish there.
+    require_empty(&dir)?;
     let target = Target::open(node, dir, spec.cluster())?;
     for copy in copies {
         target.write_view(copy.owner.group, copy.last, copy.view).await?;
