@@ -6,6 +6,10 @@
 #
 # The container's arguments are passed to `tollgate`. Without arguments, it runs the demo.
 #
+# In place of envoyproxy/ratelimit, mount a volume at /var/lib/tollgate, and add the variables that
+# replace Redis: TOLLGATE_DATA_DIR, and TOLLGATE_MEMBERS or TOLLGATE_SINGLE_REPLICA. See
+# docs/guides/migrate-from-ratelimit.md.
+#
 # With Podman, build with `--format docker` to keep the health check, and run without `--tmpfs`.
 #
 # After `cargo xtask dist`, `docker build -t tollgate target/dist/image` skips the build stage.

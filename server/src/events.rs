@@ -25,8 +25,6 @@ tollgate_runtime::declare_events! {
         /// The node ignores a repeated `--recover-from`, or another kind of node's data beside its
         /// own. Action: See the message.
         pub(crate) DATA_NOT_RESTORED = WARN "data_not_restored" [],
-        /// Monthly counters are in memory alone. Action: See the message.
-        pub(crate) COUNTERS_NOT_KEPT = WARN "counters_not_kept" [],
         /// The data directory's volume has fewer bytes available than a compaction may need.
         /// Action: Enlarge the volume.
         pub(crate) DISK_SPACE_LOW = WARN "disk_space_low" [folder, available, needed],

@@ -28,7 +28,9 @@ pub fn launch(command: Launch) -> CliResult {
     match command {
         Launch::Demo(addresses) => run_demo(&addresses),
         Launch::Serve { config, node, recover_from } => serve(&config, node, recover_from),
-        Launch::ServeWithoutFile { is_ratelimit } => serve_without_file(is_ratelimit),
+        Launch::ServeWithoutFile { is_ratelimit, recover_from } => {
+            serve_without_file(is_ratelimit, recover_from)
+        }
         Launch::Salvage(salvage) => salvage.run(StoredCounters::export),
         Launch::Edge { config, take_over } => edge(&config, take_over),
         Launch::Agent { config } => agent(&config),
@@ -174,15 +176,16 @@ const DEFAULT_CONFIG: &str = "tollgate.yaml";
 
 /// Runs a node without `--config`: from the default file if it exists, or else from the variables.
 /// If both are there, either guess could leave a node without the limits that it is meant to have.
-fn serve_without_file(is_reference: bool) -> CliResult {
+fn serve_without_file(is_reference: bool, recover_from: Vec<PathBuf>) -> CliResult {
     let path = Path::new(DEFAULT_CONFIG);
     let reason_for_variables = if is_reference {
         Some("the binary was started as `ratelimit`".to_owned())
     } else {
         environment::usage_reason(|name| std::env::var_os(name).is_some(), Path::exists)
     };
-    if path.exists() {
-        let Some(reason) = reason_for_variables else { return serve(path, None, Vec::new()) };
+    // A restore into a node that nothing configures is a mistake.
+    if path.exists() || reason_for_variables.is_none() && !recover_from.is_empty() {
+        let Some(reason) = reason_for_variables else { return serve(path, None, recover_from) };
         let message = format!(
             "cannot tell whether {DEFAULT_CONFIG} or the variables of envoyproxy/ratelimit \
              configure this node: the file exists, and {reason}; pass `--config {DEFAULT_CONFIG}` \
@@ -196,7 +199,10 @@ fn serve_without_file(is_reference: bool) -> CliResult {
         Err(report) => {
             let is_json = value("LOG_FORMAT").is_some_and(|it| it.eq_ignore_ascii_case("json"));
             print_errors(&report, if is_json { LogFormat::Json } else { LogFormat::Text });
-            let message = "cannot start because an environment variable is invalid";
+            let message = format!(
+                "cannot start because the environment variables have {}",
+                report.error_count()
+            );
             return Err(CliError::new(Cause::Configuration, message, next::CHECK_ENVIRONMENT));
         }
     };
@@ -213,5 +219,7 @@ fn serve_without_file(is_reference: bool) -> CliResult {
         Some(settings) => LoadedConfig::xds(config, settings, health),
         None => LoadedConfig::environment(config, health),
     };
+    let member = loaded.config.cluster.as_ref().and_then(|cluster| cluster.node.clone());
+    let loaded = LoadedConfig { member, recover_from, ..loaded };
     exit_status(node::run(loaded, Greeting::Quiet, events), next::CHECK_ENVIRONMENT)
 }

@@ -226,10 +226,10 @@ def rate_limit_service(recipes: Recipes) -> None:
     inherited = recipes.request("/limited", {"x-team": "bob"})
     expect(inherited.status == 429, f"the new rule did not inherit a counter: {inherited}")
 
-    print("  a new pod starts with empty counters", flush=True)
-    kubectl(SYSTEM, "delete", "pods", "-l", "app.kubernetes.io/name=envoy-ratelimit")
+    print("  a new pod keeps the counters", flush=True)
+    restart(SYSTEM, SERVICE)
     recipes.wait_for_limit(2)
-    recipes.expect_statuses("bob", [200, 200, 429])
+    recipes.expect_statuses("bob", [429])
 
 
 def external_authorizer(recipes: Recipes) -> None:

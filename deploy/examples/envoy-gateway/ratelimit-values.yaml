@@ -2,7 +2,7 @@
 config:
   envoyGateway:
     rateLimit:
-      # Envoy Gateway requires a Redis URL. Tollgate ignores it.
+      # Envoy Gateway requires a Redis URL. The variables below replace it.
       backend: {type: Redis, redis: {url: "unused:6379"}}
       # Without this, Envoy forwards a request uncounted if its call fails.
       failClosed: true
@@ -11,8 +11,17 @@ config:
     provider:
       kubernetes:
         rateLimitDeployment:
-          # Each replica would allow the whole limit.
+          # A Deployment's pods have no stable names, so they cannot form a cluster.
           replicas: 1
+          # The old pod must release the volume before the new one starts.
+          strategy: {type: Recreate}
+          pod:
+            securityContext: {fsGroup: 65534}
+            volumes: [{name: counters, persistentVolumeClaim: {claimName: envoy-ratelimit}}]
           container:
-            # Rejects gRPC callers without a certificate. Envoy presents one.
-            env: [{name: TOLLGATE_RLS_CLIENT_AUTH, value: require}]
+            env:
+              - {name: TOLLGATE_SINGLE_REPLICA, value: "true"}
+              - {name: TOLLGATE_DATA_DIR, value: /var/lib/tollgate/data}
+              # Rejects gRPC callers without a certificate. Envoy presents one.
+              - {name: TOLLGATE_RLS_CLIENT_AUTH, value: require}
+            volumeMounts: [{name: counters, mountPath: /var/lib/tollgate}]

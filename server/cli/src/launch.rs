@@ -25,6 +25,8 @@ pub enum Launch {
     ServeWithoutFile {
         /// The binary was started under the name `ratelimit`.
         is_ratelimit: bool,
+        /// A backup, or directories, to restore.
+        recover_from: Vec<PathBuf>,
     },
     /// `tollgate edge`.
     Edge {

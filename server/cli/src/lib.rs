@@ -256,11 +256,9 @@ pub fn run(
         Some(Command::Serve { config: Some(config), node, recover_from }) => {
             launch(Launch::Serve { config, node, recover_from })
         }
-        Some(Command::Serve { config: None, node, recover_from }) if !recover_from.is_empty() => {
-            launch(Launch::Serve { config: "tollgate.yaml".into(), node, recover_from })
-        }
-        Some(Command::Serve { config: None, .. }) => {
-            launch(Launch::ServeWithoutFile { is_ratelimit: is_ratelimit_alias(&program_name()) })
+        Some(Command::Serve { config: None, recover_from, .. }) => {
+            let is_ratelimit = is_ratelimit_alias(&program_name());
+            launch(Launch::ServeWithoutFile { is_ratelimit, recover_from })
         }
         Some(Command::Edge { config, take_over }) => launch(Launch::Edge { config, take_over }),
         Some(Command::Agent { config }) => launch(Launch::Agent { config }),

@@ -12,11 +12,13 @@ use tollgate_core::limit::{Calendar, Period, Unit};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 
 /// The days, weeks, months or years of one time zone.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZonedCalendar {
     unit: Unit,
     zone: TimeZone,
     week_start: Weekday,
+    /// Years start this many months after January.
+    year_start: i8,
 }
 
 impl ZonedCalendar {
@@ -25,17 +27,28 @@ impl ZonedCalendar {
     pub fn new(unit: Unit, zone: &str, days_after_monday: u8) -> Option<Self> {
         let zone = jiff::tz::db().get(zone).or_else(|_| TimeZoneDatabase::bundled().get(zone));
         let week_start = Weekday::Monday.wrapping_add(i64::from(days_after_monday));
-        Some(Self { unit, zone: zone.ok().filter(|zone| !zone.is_unknown())?, week_start })
+        let zone = zone.ok().filter(|zone| !zone.is_unknown())?;
+        Some(Self { zone, week_start, ..Self::utc(unit) })
     }
 
     /// The months of UTC.
     pub fn utc_months() -> &'static dyn Calendar {
-        static MONTHS: LazyLock<ZonedCalendar> = LazyLock::new(|| ZonedCalendar {
-            unit: Unit::Month,
-            zone: TimeZone::UTC,
-            week_start: Weekday::Monday,
-        });
+        static MONTHS: LazyLock<ZonedCalendar> = LazyLock::new(|| ZonedCalendar::utc(Unit::Month));
         &*MONTHS
+    }
+
+    /// Weeks of UTC that start on this day.
+    pub(crate) fn utc_weeks(week_start: Weekday) -> Self {
+        Self { week_start, ..Self::utc(Unit::Week) }
+    }
+
+    /// Years of UTC that start this many months after January.
+    pub(crate) fn utc_years(year_start: i8) -> Self {
+        Self { year_start, ..Self::utc(Unit::Year) }
+    }
+
+    const fn utc(unit: Unit) -> Self {
+        Self { unit, zone: TimeZone::UTC, week_start: Weekday::Monday, year_start: 0 }
     }
 
     /// The names of all zones.
@@ -47,7 +60,10 @@ impl ZonedCalendar {
     /// or year.
     fn first_date(&self, date: Date, step: i64, billing_day: u8) -> Option<Date> {
         match self.unit {
-            Unit::Year => date.first_of_year().checked_add(step.years()).ok(),
+            Unit::Year => {
+                let months = 12 * step + i64::from(self.year_start);
+                date.first_of_year().checked_add(months.months()).ok()
+            }
             Unit::Month => {
                 let month = date.first_of_month().checked_add(step.months()).ok()?;
                 let day = i8::try_from(billing_day).ok()?.clamp(1, month.days_in_month());
@@ -75,7 +91,8 @@ impl Calendar for ZonedCalendar {
         let boundary = |step| self.start_of(self.first_date(date, step, billing_day)?);
         let has_begun =
             |step| boundary(step).is_some_and(|it| i64::from(it) <= timestamp(at).as_second());
-        // The billing day may lie ahead. Clocks that go back past midnight repeat the date before.
+        // The billing day, or the year's first month, may lie ahead. Clocks that go back past
+        // midnight repeat the date before.
         let first = [1, 0].into_iter().find(|step| has_begun(*step)).unwrap_or(-1);
         let [starts, ends, next] =
             [first, first + 1, first + 2].map(|it| boundary(it).unwrap_or(0));

@@ -9,10 +9,12 @@ use tollgate_admin_api::role::Role;
 use tollgate_auth::Peppers;
 use tollgate_core::decision::Modes;
 use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;
-use tollgate_core::limit::HeaderStyle;
+use tollgate_core::limit::{Calendar, HeaderStyle, Unit};
 use tollgate_core::reservation::HOLD_MAX;
 use tollgate_listen::tls::San;
 use tollgate_proto::ratelimit::HeaderNames;
+
+use crate::calendar::ZonedCalendar;
 
 /// How responses are built, for every domain.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,6 +23,10 @@ pub struct ResponseOptions {
     pub modes: Modes,
     /// A month of envoyproxy/ratelimit's rules is one of the calendar.
     pub calendar_month: bool,
+    /// The weeks of those rules, unless they start on Thursday.
+    pub calendar_week: Option<ZonedCalendar>,
+    /// The years of those rules, unless they have 365 days.
+    pub calendar_year: Option<ZonedCalendar>,
     /// The header style for domains that set none.
     pub headers: HeaderStyle,
     /// The header names of [`HeaderStyle::RateLimit`].
@@ -47,11 +53,30 @@ pub enum UnitMultiplier {
     Never,
 }
 
+impl ResponseOptions {
+    /// Whether any unit of envoyproxy/ratelimit's rules follows a calendar.
+    pub const fn has_calendars(&self) -> bool {
+        self.calendar_month || self.calendar_week.is_some() || self.calendar_year.is_some()
+    }
+
+    /// The calendar that this unit follows in those rules.
+    pub fn calendar(&self, unit: Unit) -> Option<&(dyn Calendar + 'static)> {
+        match unit {
+            Unit::Week => Some(self.calendar_week.as_ref()?),
+            Unit::Month if self.calendar_month => Some(ZonedCalendar::utc_months()),
+            Unit::Year => Some(self.calendar_year.as_ref()?),
+            _ => None,
+        }
+    }
+}
+
 impl Default for ResponseOptions {
     fn default() -> Self {
         Self {
             modes: Modes::default(),
             calendar_month: false,
+            calendar_week: None,
+            calendar_year: None,
             headers: HeaderStyle::default(),
             header_names: HeaderNames::default(),
             dynamic_metadata: false,

@@ -39,7 +39,7 @@ use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::ManagedCert;
 use tollgate_otlp::Exporter;
 use tollgate_registry::{RecordCache, Registry, SingleNode};
-use tollgate_reload::{ChangeRules, LoadedConfig, Process, Reload, Role};
+use tollgate_reload::{ChangeRules, LoadedConfig, Origin, Process, Reload, Role};
 use tollgate_runtime::clock::SystemClock;
 use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
@@ -117,7 +117,7 @@ fn start_and_serve(
     };
     let mut joined =
         join_cluster(&config, member, &restore, early.clone(), budget, &clock, &registry)?;
-    let single_node = joined.is_none() && origin.may_authorize() && role == Role::Node;
+    let single_node = joined.is_none() && has_state(&config, &origin) && role == Role::Node;
     let start = || start_single_node(&config, restore, early, budget, &clock, &registry);
     let (single_node, stored) = single_node.then(start).transpose()?.unzip();
     let stored = stored.flatten();
@@ -170,6 +170,11 @@ fn start_and_serve(
     // All calls have been answered.
     drop(files);
     finish(result, joined, single_node, otlp)
+}
+
+/// Whether a node has records, or counters to keep.
+fn has_state(config: &Config, origin: &Origin) -> bool {
+    origin.may_authorize() || config.node.data.is_some()
 }
 
 /// Stops the stores, and reports the end of the process.

@@ -29,7 +29,6 @@ pub(super) fn log(
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
         let is_by_file = origin.may_authorize();
         warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
-        warnings.extend(log_lost_counters(config, is_by_file));
         if !is_by_file {
             warnings.extend(log_open_listeners(config, Remedy::Environment));
         }
@@ -58,16 +57,6 @@ fn log_node_listeners(config: &Config) -> Vec<String> {
         warnings.push(tollgate_config::SERVES_NOBODY.to_owned());
     }
     warnings
-}
-
-/// Warns of long-term counters that this node does not keep.
-fn log_lost_counters(config: &Config, is_by_file: bool) -> Option<String> {
-    if is_by_file || !config.responses.calendar_month {
-        return None;
-    }
-    let warning = environment::VOLATILE_MONTHS.to_owned();
-    log!(events::COUNTERS_NOT_KEPT, "{warning}");
-    Some(warning)
 }
 
 /// Warns of variables that do nothing here.

@@ -13,6 +13,7 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tollgate_tests::binary;
 use tollgate_tests::http;
+use tollgate_tests::issuer;
 use tollgate_tests::printed::has_values;
 use tollgate_tests::process::{Process, Signal};
 use tollgate_tests::rls::{
@@ -146,7 +147,10 @@ async fn environment_starts_node_and_follows_symlink() -> anyhow::Result<()> {
     runtime.release("one", &limits(2))?;
     runtime.release("two", &limits(9))?;
     runtime.swap("one")?;
+    let data = runtime.0.path().join("data").display().to_string();
     let redis = [
+        ("TOLLGATE_SINGLE_REPLICA", "true"),
+        ("TOLLGATE_DATA_DIR", &data),
         ("REDIS_URL", "redis:6379"),
         ("REDIS_SOCKET_TYPE", "tcp"),
         ("BACKEND_TYPE", "redis"),
@@ -168,6 +172,36 @@ async fn environment_starts_node_and_follows_symlink() -> anyhow::Result<()> {
     runtime.release("two", &limits(8))?;
     node.expect_limit_soon(8).await?;
     node.stop().await
+}
+
+#[tokio::test]
+async fn single_replica_keeps_its_counters() -> anyhow::Result<()> {
+    let runtime = Runtime::new()?;
+    runtime.release("one", &limits(1))?;
+    runtime.swap("one")?;
+    let redis = ("REDIS_URL", "redis:6379");
+    let mut refused = spawn(runtime.0.path(), &["serve"], &[redis])?;
+    ensure!(refused.wait_exit(TIMEOUT).await?.code() == Some(3));
+    let data = runtime.0.path().join("data").display().to_string();
+    let variables = [
+        redis,
+        ("TOLLGATE_SINGLE_REPLICA", "true"),
+        ("TOLLGATE_DATA_DIR", &data),
+        ("USE_CALENDAR_YEAR_RATE_LIMIT", "true"),
+        ("YEAR_RATE_LIMIT_START_MONTH", "April"),
+    ];
+    for is_admitted in [true, false] {
+        let node = Node::start(&runtime, &variables).await?;
+        let response = node.check().await??;
+        ensure!(admitted(&response)? == is_admitted, "{response:?}");
+        let reset = response.statuses[0].duration_until_reset.context("no reset")?;
+        // Rounded, so that the time of the call does not matter.
+        let day = (issuer::now() + u64::try_from(reset.seconds)? + 43_200) / 86_400;
+        let first_of_april = |year: u64| 365 * (year - 1970) + (year - 1968) / 4 + 90;
+        ensure!((2026..2100).any(|year| first_of_april(year) == day), "{response:?}");
+        node.stop().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
@@ -271,7 +305,12 @@ async fn unsafe_variables_prevent_startup() -> anyhow::Result<()> {
 #[tokio::test]
 async fn check_lists_variables_without_secrets() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
-    let variables = [("REDIS_AUTH", "hunter2"), ("RUNTIME_ROOT", "/data")];
+    let variables = [
+        ("REDIS_AUTH", "hunter2"),
+        ("RUNTIME_ROOT", "/data"),
+        ("TOLLGATE_SINGLE_REPLICA", "true"),
+        ("TOLLGATE_DATA_DIR", "off"),
+    ];
     let mut process = spawn(dir.path(), &["check", "--env"], &variables)?;
     let exit = process.wait_exit(TIMEOUT).await?;
     ensure!(exit.success(), "{exit}");

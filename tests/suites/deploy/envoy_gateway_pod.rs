@@ -1,5 +1,5 @@
 //! The pod that Envoy Gateway makes: a binary called `ratelimit` without arguments, a user that may
-//! write nothing, and exactly these variables.
+//! write only to its volume, and exactly these variables.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -111,6 +111,11 @@ async fn the_pod_of_envoy_gateway_runs() -> anyhow::Result<()> {
     let tls = certificates.server(&["envoy-gateway"])?;
     let ads = FakeAds::start("1", vec![domain("default/eg/http", 2, true)], Some(tls))?;
     variables(&mut command, &ads, certs);
+    // The recipe's volume and variables.
+    let volume = tempfile::tempdir()?;
+    std::os::unix::fs::chown(volume.path(), Some(NOBODY.parse()?), None)?;
+    command.env("TOLLGATE_DATA_DIR", volume.path().join("data"));
+    command.env("TOLLGATE_SINGLE_REPLICA", "true");
     command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
     let node = XdsNode::ready(command, dir).await?;
     wait::until("limits", TIMEOUT, async || match peek(&node).await {

@@ -13,4 +13,5 @@ mod idle_memory;
 mod init;
 mod kubernetes;
 mod notify;
+mod ratelimit_replicas;
 mod rolling_restart;

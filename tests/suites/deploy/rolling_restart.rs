@@ -54,7 +54,7 @@ async fn rolling_restart_fails_no_calls() -> anyhow::Result<()> {
 }
 
 /// Waits until Envoy sees this many nodes that serve.
-async fn wait_healthy(envoy: &Envoy, nodes: u64) -> anyhow::Result<()> {
+pub(super) async fn wait_healthy(envoy: &Envoy, nodes: u64) -> anyhow::Result<()> {
     use tollgate_tests::wait::{self, Probe};
 
     let bound = std::time::Duration::from_secs(20);

@@ -75,6 +75,7 @@ async fn start_tollgate(data: &Path) -> anyhow::Result<(Process, SocketAddr)> {
     let mut command = binary::command()?;
     command.env(ADMIN_SOCKET_VARIABLE, data.join("admin.sock"));
     command.env("RUNTIME_ROOT", data).env("LOG_FORMAT", "json").envs(VARIABLES);
+    command.env("TOLLGATE_SINGLE_REPLICA", "true").env("TOLLGATE_DATA_DIR", data.join("counters"));
     loopback(&mut command);
     let mut process = Process::start("tollgate", command.arg("serve"))?;
     let decide = startup::ready(&mut process).await?.decide;

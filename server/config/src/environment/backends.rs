@@ -1,4 +1,5 @@
-//! The variables for the storage, statistics and tracing backends of envoyproxy/ratelimit.
+//! The variables for the storage, statistics and tracing backends of envoyproxy/ratelimit, and
+//! those that replace its storage.
 
 use super::variables::Effect::{self, Honoured, Ignored};
 use super::variables::{Variable, variable};
@@ -6,24 +7,97 @@ use super::variables::{Variable, variable};
 const NO_REDIS: Effect = Ignored("Tollgate does not use Redis");
 const NO_MEMCACHED: Effect = Ignored("Tollgate does not use Memcached");
 
+/// Whether a deployment that sets this variable keeps its counters in Redis or Memcached.
+pub(super) fn names_store(name: &str) -> bool {
+    name == "BACKEND_TYPE" || name.starts_with("REDIS_") || name.starts_with("MEMCACHE_")
+}
+
+pub(super) const COUNTERS: &[Variable] = &[
+    variable(
+        "TOLLGATE_DATA_DIR",
+        "",
+        Honoured(
+            "only in Tollgate: directory that keeps the counters, like `node.data_dir` or \
+             `cluster.data_dir`; `off` keeps them in memory",
+        ),
+    ),
+    variable(
+        "TOLLGATE_SINGLE_REPLICA",
+        "",
+        Honoured("only in Tollgate: true confirms that no other replica enforces the same limits"),
+    ),
+    variable(
+        "TOLLGATE_MEMBERS",
+        "",
+        Honoured(
+            "only in Tollgate: the three or five replicas that share counters, as comma-separated \
+             `NAME=HOST:PORT`, like `cluster.members`",
+        ),
+    ),
+    variable(
+        "TOLLGATE_NODE",
+        "",
+        Honoured("only in Tollgate: this replica's name in TOLLGATE_MEMBERS"),
+    ),
+    variable(
+        "TOLLGATE_CLUSTER_SECRET",
+        "",
+        Honoured("only in Tollgate: secret that authenticates the members, like `cluster.secret`"),
+    ),
+    variable(
+        "TOLLGATE_CLUSTER_SECRET_FILE",
+        "",
+        Honoured(
+            "only in Tollgate: file with that secret, or two comma-separated files during a \
+             rotation",
+        ),
+    ),
+    variable(
+        "TOLLGATE_DURABILITY",
+        "",
+        Honoured("only in Tollgate: `memory`, `os` or `disk`, like `cluster.durability`"),
+    ),
+];
+
+pub(super) const WINDOWS: &[Variable] = &[
+    variable(
+        "WEEK_RATE_LIMIT_RESET_DAY",
+        "Thursday",
+        Honoured("day on which `unit: week` starts, at 00:00 UTC"),
+    ),
+    variable(
+        "USE_CALENDAR_MONTH_RATE_LIMIT",
+        "false",
+        Honoured("`unit: month` follows the UTC calendar"),
+    ),
+    variable(
+        "USE_CALENDAR_YEAR_RATE_LIMIT",
+        "false",
+        Honoured("`unit: year` follows the UTC calendar"),
+    ),
+    variable(
+        "YEAR_RATE_LIMIT_START_MONTH",
+        "January",
+        Honoured("month in which such a year starts"),
+    ),
+    variable(
+        "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",
+        "false",
+        Honoured(
+            "true is an error; with `atomic: true` in a rate-limit file, denied requests spend \
+             nothing",
+        ),
+    ),
+];
+
 pub(super) const BACKENDS: &[Variable] = &[
-    variable("BACKEND_TYPE", "redis", Ignored("counters are kept in the node's memory")),
+    variable("BACKEND_TYPE", "redis", Ignored("Tollgate keeps the counters itself")),
     variable("EXPIRATION_JITTER_MAX_SECONDS", "300", Ignored("counters expire with their window")),
     variable("LOCAL_CACHE_SIZE_IN_BYTES", "0", Ignored("counters in memory need no local cache")),
     variable(
         "CACHE_KEY_PREFIX",
         "",
         Ignored("the counter store is not shared with other services"),
-    ),
-    variable(
-        "STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT",
-        "false",
-        Ignored("whether denied hits count depends on the algorithm; see docs/concepts/limits.md"),
-    ),
-    variable(
-        "WEEK_RATE_LIMIT_RESET_DAY",
-        "",
-        Ignored("a week always starts on Thursday at 00:00 UTC"),
     ),
     variable("REDIS_SOCKET_TYPE", "unix", NO_REDIS),
     variable("REDIS_TYPE", "SINGLE", NO_REDIS),
@@ -44,11 +118,18 @@ pub(super) const BACKENDS: &[Variable] = &[
     variable("REDIS_USE_EXPLICIT_PIPELINE", "false", NO_REDIS),
     variable("REDIS_TIMEOUT", "10s", NO_REDIS),
     variable("REDIS_POOL_ON_EMPTY_BEHAVIOR", "WAIT", NO_REDIS),
+    variable("REDIS_GCP_IAM_AUTH", "false", NO_REDIS),
+    variable("REDIS_IO_TIMEOUT", "", NO_REDIS),
+    variable("REDIS_MAX_INFLIGHT", "0", NO_REDIS),
+    variable("REDIS_TCP_KEEPALIVE", "10s", NO_REDIS),
+    variable("REDIS_TCP_USER_TIMEOUT", "0", NO_REDIS),
     variable("REDIS_TLS_CLIENT_CERT", "", NO_REDIS),
     variable("REDIS_TLS_CLIENT_KEY", "", NO_REDIS),
     variable("REDIS_TLS_CACERT", "", NO_REDIS),
     variable("REDIS_TLS_SKIP_HOSTNAME_VERIFICATION", "false", NO_REDIS),
     variable("REDIS_HEALTH_CHECK_ACTIVE_CONNECTION", "false", NO_REDIS),
+    variable("REDIS_HEALTH_CHECK_PING_INTERVAL", "0", NO_REDIS),
+    variable("REDIS_HEALTH_CHECK_FAILURE_THRESHOLD", "3", NO_REDIS),
     variable("REDIS_CLOSE_CONNECTION_ON_READONLY_ERROR", "false", NO_REDIS),
     variable("REDIS_STARTUP_INITIAL_INTERVAL", "1s", NO_REDIS),
     variable("REDIS_STARTUP_MAX_INTERVAL", "30s", NO_REDIS),
@@ -73,6 +154,11 @@ pub(super) const BACKENDS: &[Variable] = &[
     variable("REDIS_PERSECOND_USE_EXPLICIT_PIPELINE", "false", NO_REDIS),
     variable("REDIS_PERSECOND_TIMEOUT", "10s", NO_REDIS),
     variable("REDIS_PERSECOND_POOL_ON_EMPTY_BEHAVIOR", "WAIT", NO_REDIS),
+    variable("REDIS_PERSECOND_GCP_IAM_AUTH", "false", NO_REDIS),
+    variable("REDIS_PERSECOND_IO_TIMEOUT", "", NO_REDIS),
+    variable("REDIS_PERSECOND_MAX_INFLIGHT", "0", NO_REDIS),
+    variable("REDIS_PERSECOND_TCP_KEEPALIVE", "10s", NO_REDIS),
+    variable("REDIS_PERSECOND_TCP_USER_TIMEOUT", "0", NO_REDIS),
     variable("MEMCACHE_HOST_PORT", "", NO_MEMCACHED),
     variable("MEMCACHE_MAX_IDLE_CONNS", "2", NO_MEMCACHED),
     variable("MEMCACHE_SRV", "", NO_MEMCACHED),

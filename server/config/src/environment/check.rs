@@ -5,7 +5,10 @@ use super::variables::{Effect, variables};
 use crate::{Config, InspectHost, Issue, Remedy, Report, ratelimit};
 
 /// The variable that sets each key that [`InspectHost`] can name.
-const VARIABLE_BY_KEY: [(&str, &str); 6] = [
+const VARIABLE_BY_KEY: [(&str, &str); 9] = [
+    ("node.data_dir", "TOLLGATE_DATA_DIR"),
+    ("cluster.data_dir", "TOLLGATE_DATA_DIR"),
+    ("cluster.listen", "TOLLGATE_MEMBERS"),
     ("listeners.grpc.address", "GRPC_HOST"),
     ("listeners.grpc.socket", "GRPC_UDS"),
     ("listeners.grpc.tls", "GRPC_SERVER_TLS_CERT"),
@@ -35,10 +38,6 @@ pub fn check(
         let variable = VARIABLE_BY_KEY.iter().find(|(key, _)| Some(*key) == problem.key);
         Issue::with_file(variable.map_or("environment", |(_, name)| name), problem.message)
     }));
-    if config.responses.calendar_month {
-        let issue = Issue::with_file("USE_CALENDAR_MONTH_RATE_LIMIT", super::VOLATILE_MONTHS);
-        warnings.push(issue);
-    }
     let ignored = super::ignored(&env);
     for variable in variables().filter(|it| env(it.name).is_some_and(|value| !value.is_empty())) {
         let reason = match variable.effect {
@@ -95,7 +94,12 @@ fn unused_reason(name: &str, Settings { config, xds, .. }: &Settings) -> Option<
     let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let (listeners, telemetry) = (&config.listeners, &config.telemetry);
     let has_headers = config.responses.headers == tollgate_core::limit::HeaderStyle::RateLimit;
-    let rules: [(&[&str], bool, &str); 8] = [
+    let rules: [(&[&str], bool, &str); 9] = [
+        (
+            &["YEAR_RATE_LIMIT_START_MONTH"],
+            config.responses.calendar_year.is_none(),
+            "USE_CALENDAR_YEAR_RATE_LIMIT is not true",
+        ),
         (&["RUNTIME_"], xds.is_some(), "the limits come from an xDS server"),
         (&["CONFIG_GRPC_XDS_", "XDS_"], xds.is_none(), "CONFIG_TYPE is not GRPC_XDS_SOTW"),
         (
@@ -166,11 +170,10 @@ mod tests {
     #[test]
     fn variables_without_effect_are_named() {
         for name in [
-            "WEEK_RATE_LIMIT_RESET_DAY",
+            "CACHE_KEY_PREFIX",
             "LIMIT_REQUEST_HEADERS_ENABLED",
             "LIMIT_PER_UNIT_HEADERS_ENABLED",
             "SANITIZE_DESCRIPTOR_METRIC_DOTS",
-            "REDIS_PERSECOND_AWS_IAM_REGION",
             "GRPC_SERVER_TLS_CERT",
             "CONFIG_GRPC_XDS_SERVER_URL",
             "LIMIT_LIMIT_HEADER",

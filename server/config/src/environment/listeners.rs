@@ -145,7 +145,7 @@ fn clients(vars: &mut EnvReader<'_>) -> Option<ClientCertPolicy> {
         }
     };
     let mut names = Vec::new();
-    if let Some(text) = vars.text(CLIENT_SAN).filter(|text| !text.is_empty()) {
+    if let Some(text) = vars.non_empty(CLIENT_SAN) {
         match San::parse(&text) {
             Some(name) => names.push(name),
             None => {
@@ -173,7 +173,7 @@ fn clients(vars: &mut EnvReader<'_>) -> Option<ClientCertPolicy> {
 
 /// A path that is set to something.
 fn path_var(vars: &EnvReader<'_>, name: &str) -> Option<PathBuf> {
-    vars.text(name).filter(|text| !text.is_empty()).map(PathBuf::from)
+    vars.non_empty(name).map(PathBuf::from)
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
 //! The environment variables of envoyproxy/ratelimit, so that a deployment of it starts Tollgate
-//! with nothing changed but the image.
+//! with another image and a few variables that replace Redis.
 //!
 //! A variable is honoured or ignored with a warning; `variables` says which. A value that would
-//! leave the node less safe than its operator expects is an error. Variables come as a function,
-//! so nothing here reads the process's environment, and nothing is started.
+//! change verdicts if it were ignored, or leave the node less safe than its operator expects, is an
+//! error. Variables come as a function, and nothing is started. Only the cluster's secret is read
+//! from the process's environment, as for a file.
 
 mod backends;
 mod check;
+mod counters;
 mod duration;
 mod listeners;
 mod prometheus_mapper;
@@ -14,6 +16,7 @@ mod reader;
 mod settings;
 mod statistics;
 mod variables;
+mod windows;
 mod xds;
 
 use std::path::Path;
@@ -23,10 +26,6 @@ pub use self::settings::{Settings, read};
 pub use self::variables::{Effect, Variable, variables};
 pub use self::xds::xds_for_file;
 pub(crate) use self::xds::xds_warnings;
-
-/// The warning for calendar months on a node without a configuration file.
-pub const VOLATILE_MONTHS: &str = "a restart erases the counters of monthly limits; to keep them, use a \
-    `tollgate.yaml` with `node: {data_dir: data}` and `ratelimit: {calendar_month: true}`";
 
 /// The variables that are set to something and do nothing here.
 pub fn ignored(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
@@ -41,6 +40,7 @@ pub fn ignored(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
 /// The variables that are set to something and that a configuration in a file overrides.
 pub fn overridden(env: &impl Fn(&str) -> Option<String>, uses_xds: bool) -> Vec<&'static str> {
     let mut names = set_variables(env, |effect| !matches!(effect, Effect::Ignored(_)));
+    names.retain(|name| !counters::ALSO_WITH_FILE.contains(name));
     let xds = if uses_xds { variables::XDS } else { &[] };
     names.retain(|name| backends::TRACING.iter().chain(xds).all(|variable| variable.name != *name));
     names
@@ -52,7 +52,9 @@ pub fn usage_reason(
     is_set: impl Fn(&str) -> bool,
     exists: impl Fn(&Path) -> bool,
 ) -> Option<String> {
-    let set = variables().find(|variable| is_set(variable.name));
+    let set = variables().find(|variable| {
+        is_set(variable.name) && !counters::ALSO_WITH_FILE.contains(&variable.name)
+    });
     let dir = variables::find("RUNTIME_ROOT").map(|root| root.default);
     let dir = dir.filter(|dir| exists(Path::new(dir)));
     set.map(|variable| format!("{} is set", variable.name))
@@ -92,6 +94,9 @@ A node reads these when it [starts without a file](../guides/migrate-from-rateli
 the file wins, but `ratelimit.xds` enables the xDS variables. \
 `tollgate check --env` prints each variable's value and effect, and every error.
 
+If any variable names Redis or Memcached, a node starts only with `TOLLGATE_DATA_DIR`, and with either \
+`TOLLGATE_MEMBERS` or `TOLLGATE_SINGLE_REPLICA`. No ignored variable changes a verdict.
+
 Booleans and durations use Go's syntax, such as `true`, `1` and `1h30m`. An empty boolean or number \
 is an error. A listener's host is an IP address or `localhost`.";
 
@@ -126,7 +131,7 @@ is an error. A listener's host is an IP address or `localhost`.";
 
     #[test]
     fn reference_redis_settings_are_recognised() {
-        // As in its `src/settings/settings.go` of July 2026.
+        // As in its `src/settings/settings.go` of December 2026.
         let of_one = ["CLUSTER_PIPELINE_PARALLELISM", "PIPELINE_LIMIT", "PIPELINE_WINDOW", "URL"];
         let of_all = ["INITIAL_INTERVAL", "MAX_INTERVAL", "MAX_ELAPSED_TIME"];
         let names = ["REDIS", "REDIS_PERSECOND"]
@@ -141,7 +146,9 @@ is an error. A listener's host is an IP address or `localhost`.";
     #[test]
     fn secrets_are_known_by_their_names() {
         let is_secret = |name| variables::find(name).unwrap().is_secret();
-        for name in ["REDIS_AUTH", "REDIS_PERSECOND_SENTINEL_AUTH", "REDIS_URL"] {
+        for name in
+            ["REDIS_AUTH", "REDIS_PERSECOND_SENTINEL_AUTH", "REDIS_URL", "TOLLGATE_CLUSTER_SECRET"]
+        {
             assert!(is_secret(name), "{name}");
         }
         for name in

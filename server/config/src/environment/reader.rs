@@ -32,6 +32,16 @@ impl<'a> EnvReader<'a> {
         self.issues.push(Issue::with_file(name, message).with_help(help));
     }
 
+    /// Records an error that names its variable.
+    pub(super) fn push(&mut self, issue: Issue) {
+        self.issues.push(issue);
+    }
+
+    /// A text that is set to something.
+    pub(super) fn non_empty(&self, name: &str) -> Option<String> {
+        self.text(name).filter(|text| !text.is_empty())
+    }
+
     /// A text as it is.
     pub(super) fn text(&self, name: &str) -> Option<String> {
         (self.env)(name)

@@ -6,7 +6,7 @@ use tollgate_core::limit::HeaderStyle;
 
 use super::reader::EnvReader;
 use super::variables::find;
-use super::{listeners, statistics};
+use super::{counters, listeners, statistics, windows};
 use crate::{Config, HealthPolicy, Report, excerpt, ratelimit, xds};
 
 /// The settings read from the environment.
@@ -26,11 +26,12 @@ pub struct Settings {
 /// Every value that is wrong, as `NAME: what is wrong`.
 pub fn read(env: impl Fn(&str) -> Option<String>) -> Result<Settings, Report> {
     let mut vars = EnvReader::new(&env);
-    let mut config = Config::empty();
+    let mut config = counters::read(&mut vars);
     listeners::read(&mut vars, &mut config);
     telemetry(&mut vars, &mut config);
     statistics::read(&mut vars, &mut config);
     response_options(&mut vars, &mut config);
+    windows::read(&mut vars, &mut config.responses);
     let xds = source(&mut vars, &mut config);
     let health = health(&mut vars, xds.is_some());
     vars.finish(Settings { config, health, xds })
@@ -47,7 +48,6 @@ fn response_options(vars: &mut EnvReader<'_>, config: &mut Config) {
     config.merge_domains = flag("MERGE_DOMAIN_CONFIG");
     let options = &mut config.responses;
     options.modes.shadow = flag("SHADOW_MODE");
-    options.calendar_month = flag("USE_CALENDAR_MONTH_RATE_LIMIT");
     options.modes.quota = flag("QUOTA_MODE");
     options.dynamic_metadata = flag("RESPONSE_DYNAMIC_METADATA");
     if flag("LIMIT_RESPONSE_HEADERS_ENABLED") {

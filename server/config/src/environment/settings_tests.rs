@@ -145,6 +145,9 @@ fn all_errors_are_reported_at_once() {
         ("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", "2"),
         ("GRPC_SERVER_USE_TLS", "please"),
         ("GRPC_MAX_CONNECTION_AGE", "1d"),
+        ("WEEK_RATE_LIMIT_RESET_DAY", "Mon"),
+        ("YEAR_RATE_LIMIT_START_MONTH", "4"),
+        ("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", "true"),
     ];
     let errors = errors(&set);
     for (name, _) in set {

@@ -3,7 +3,7 @@
 //! `docs/reference/environment.md` shows the same to users; a test keeps the two in sync.
 
 use self::Effect::{Honoured, Ignored};
-use super::backends::{BACKENDS, STATISTICS, TRACING};
+use super::backends::{BACKENDS, COUNTERS, STATISTICS, TRACING, WINDOWS};
 
 /// A variable that the reference service reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,8 @@ pub enum Effect {
 }
 
 /// Parts of the names of variables whose values may hold a password or a token.
-const SECRET_MARKERS: [&str; 5] = ["AUTH", "PASSWORD", "_URL", "ADDITIONAL_HEADERS", "OTLP"];
+const SECRET_MARKERS: [&str; 6] =
+    ["AUTH", "PASSWORD", "SECRET", "_URL", "ADDITIONAL_HEADERS", "OTLP"];
 
 impl Variable {
     /// Whether its value must not be shown.
@@ -38,10 +39,12 @@ impl Variable {
 }
 
 /// The variables by topic.
-pub(super) const TOPICS: [(&str, &[Variable]); 7] = [
+pub(super) const TOPICS: [(&str, &[Variable]); 9] = [
+    ("Counters and replicas", COUNTERS),
     ("Listeners", LISTENERS),
     ("Logs and configuration", CONFIGURATION),
     ("Responses", RESPONSES),
+    ("Windows", WINDOWS),
     ("xDS", XDS),
     ("Statistics", STATISTICS),
     ("Tracing", TRACING),
@@ -115,6 +118,11 @@ const LISTENERS: &[Variable] = &[
             "time that calls in flight get before a draining connection is closed; 0 disables \
              the limit",
         ),
+    ),
+    variable(
+        "GRPC_MAX_CONCURRENT_STREAMS",
+        "0",
+        Ignored("Tollgate has its own bound for the calls of a connection"),
     ),
     variable("GRPC_SERVER_USE_TLS", "false", Honoured("enables TLS on the gRPC listener")),
     variable(
@@ -243,11 +251,6 @@ const RESPONSES: &[Variable] = &[
         "SHADOW_MODE",
         "false",
         Honoured("allows every request; limits are still counted and reported"),
-    ),
-    variable(
-        "USE_CALENDAR_MONTH_RATE_LIMIT",
-        "false",
-        Honoured("`unit: month` follows the UTC calendar"),
     ),
     variable(
         "QUOTA_MODE",

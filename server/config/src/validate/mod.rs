@@ -299,6 +299,8 @@ fn response_options(root: &Field<'_>, raw: &raw::RawRatelimit) -> ResponseOption
     ResponseOptions {
         modes: Modes { shadow: raw.shadow_mode, quota: raw.quota_mode },
         calendar_month: raw.calendar_month,
+        calendar_week: None,
+        calendar_year: None,
         headers: raw.response_headers.into(),
         header_names: header_names(&section.key("header_names"), &raw.header_names),
         dynamic_metadata: raw.dynamic_metadata,

@@ -127,6 +127,8 @@ ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true, unit_multi
     let expected = ResponseOptions {
         modes: Modes { shadow: true, quota: true },
         calendar_month: false,
+        calendar_week: None,
+        calendar_year: None,
         headers: HeaderStyle::Draft11,
         header_names: HeaderNames { limit: "X-Most".into(), ..HeaderNames::default() },
         dynamic_metadata: true,

@@ -59,10 +59,10 @@ impl ActiveConfig {
         let is_long_term =
             |limit: &Limit| matches!(limit.bound, Bound::Limited(it) if it.is_long_term());
         let has_long_term =
-            responses.calendar_month || limits.limits().any(|(_, it)| is_long_term(it));
+            responses.has_calendars() || limits.limits().any(|(_, it)| is_long_term(it));
         Self {
             has_long_term,
-            keeps_late_charges: responses.calendar_month
+            keeps_late_charges: responses.has_calendars()
                 || limits.limits().any(|(_, it)| it.overdraft),
             limits,
             responses,

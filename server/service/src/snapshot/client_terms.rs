@@ -4,12 +4,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use tollgate_auth::{Client, RouteLimit, parse_network};
-use tollgate_config::ZonedCalendar;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{
-    Algorithm, AppliedQuota, Bound, Excess, Limit, OnUnavailable, Quota, QuotaSource, Storage,
-    Unit, Window,
+    Algorithm, AppliedQuota, Bound, Calendar, Excess, Limit, OnUnavailable, Quota, QuotaSource,
+    Storage, Unit, Window,
 };
 use tollgate_core::plan::{INLINE_LABEL, Operation, Plan};
 use tollgate_core::time::Wall;
@@ -167,8 +166,10 @@ impl ActiveConfig {
     /// counters only if there is spare room.
     pub(crate) fn apply_calendars(&self, plan: &mut Plan<'_>, now: Wall, has_spare_room: bool) {
         for operation in &mut plan.operations {
-            if self.responses.calendar_month && is_month_of_rule(operation) {
-                to_calendar_month(operation, now, has_spare_room);
+            if let Some(calendar) = self.responses.calendar(operation.quota.window.unit())
+                && is_unit_of_rule(operation)
+            {
+                follow_calendar(operation, calendar, now, has_spare_room);
             }
             let Some(limit) = operation.limit.filter(|_| operation.quota.is_long_term()) else {
                 continue;
@@ -205,7 +206,7 @@ impl ActiveConfig {
         operation.limit.is_some_and(|limit| limit.id == DENYING_ID)
     }
 
-    /// Lets limits with `overdraft` record the hits that they deny. A rule's calendar month does so
+    /// Lets limits with `overdraft` record the hits that they deny. A rule's calendar window does so
     /// too, as in envoyproxy/ratelimit.
     pub(crate) fn keep_late_charges(plan: &mut Plan<'_>) {
         plan.allow_overdraft();
@@ -234,18 +235,23 @@ fn with_numbers(operation: &Operation<'_>, quota: Quota) -> Quota {
     }
 }
 
-/// Whether a rule of envoyproxy/ratelimit, or an override of one, counts in months.
-fn is_month_of_rule(operation: &Operation<'_>) -> bool {
-    operation.quota.window == Window::from_unit(Unit::Month)
+/// Whether a rule of envoyproxy/ratelimit, or an override of one, counts in one whole unit.
+fn is_unit_of_rule(operation: &Operation<'_>) -> bool {
+    operation.quota.window == Window::from_unit(operation.quota.window.unit())
         && operation.quota.algorithm == Algorithm::FixedWindow
         && !operation.is_named()
         && operation.label.domain != INLINE_LABEL
 }
 
-fn to_calendar_month(operation: &mut Operation<'_>, now: Wall, has_spare_room: bool) {
+fn follow_calendar(
+    operation: &mut Operation<'_>,
+    calendar: &(dyn Calendar + 'static),
+    now: Wall,
+    has_spare_room: bool,
+) {
     let Operation { quota, limit, label, .. } = operation;
-    quota.window = Window::calendar(Unit::Month);
-    quota.period = ZonedCalendar::utc_months().period_for_command(now, 1);
+    quota.window = Window::calendar(quota.window.unit());
+    quota.period = calendar.period_for_command(now, 1);
     // Nothing says where a descriptor's value comes from, so strangers may have chosen it.
     let is_address = label.entries.iter().any(|entry| entry.key.ends_with("remote_address"));
     if has_spare_room && !is_address && limit.is_some() && quota.penalty.is_none() {
