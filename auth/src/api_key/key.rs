@@ -41,7 +41,8 @@ pub struct ApiKey {
     pub allow_from: Vec<IpNet>,
     /// The key's status.
     pub status: KeyStatus,
-    /// The newest first, at most [`SECRETS_MAX`].
+    /// The hashes of at most [`SECRETS_MAX`] secrets, the newest first. A secret has several while
+    /// it moves to a new pepper.
     pub secrets: Vec<KeySecret>,
     /// The creation time.
     pub created: Wall,
@@ -57,6 +58,8 @@ pub struct CachedKey {
     identities: [OnceLock<Arc<Identity>>; SECRETS_MAX],
     /// The minute of the last use that the store was told.
     noted: AtomicU32,
+    /// The minute in which the store last got a new hash for it.
+    rehashed: AtomicU32,
 }
 
 tollgate_core::named_enum! {
@@ -73,7 +76,7 @@ tollgate_core::named_enum! {
     }
 }
 
-/// One stored secret of a key.
+/// One stored hash of a key's secret.
 #[derive(Clone, Copy, Debug)]
 pub struct KeySecret {
     /// Hash of the secret, or of the whole text if imported.
@@ -89,7 +92,12 @@ pub struct KeySecret {
 impl CachedKey {
     /// Wraps a key; its identity is built lazily.
     pub fn new(key: ApiKey) -> Self {
-        Self { key, identities: Default::default(), noted: AtomicU32::new(0) }
+        Self {
+            key,
+            identities: Default::default(),
+            noted: AtomicU32::new(0),
+            rehashed: AtomicU32::new(0),
+        }
     }
 
     /// Whether the key is accepted from this address.
@@ -106,6 +114,12 @@ impl CachedKey {
 
     pub(super) fn set_noted(&self, minute: Minute) {
         self.noted.store(minute.0, Ordering::Relaxed);
+    }
+
+    /// True once a minute, so that a key which cannot move yet costs no further hashes.
+    pub(super) fn may_rehash(&self, minute: Minute) -> bool {
+        self.rehashed.load(Ordering::Relaxed) != minute.0
+            && self.rehashed.swap(minute.0, Ordering::Relaxed) != minute.0
     }
 
     /// Why the secret with this [tag](SecretHash::tag) is not accepted any more, if it is not.
@@ -136,12 +150,22 @@ impl KeySecret {
     pub fn is_valid_at(&self, now: Wall) -> bool {
         self.until.is_none_or(|until| now < until)
     }
+
+    /// Whether both are hashes of one secret. Of a key's two secrets, only the previous one ends.
+    pub(super) fn is_same_secret(&self, other: &Self) -> bool {
+        self.until == other.until
+    }
 }
 
 impl ApiKey {
     /// Whether the key has expired.
     pub fn has_expired(&self, now: Wall) -> bool {
         self.expires.is_some_and(|expires| expires <= now)
+    }
+
+    /// The hashes of each secret, the newest first.
+    pub fn distinct_secrets(&self) -> impl Iterator<Item = &[KeySecret]> {
+        self.secrets.chunk_by(KeySecret::is_same_secret)
     }
 
     /// Builds the key's identity.

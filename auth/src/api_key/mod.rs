@@ -15,6 +15,7 @@ pub(crate) mod basic;
 mod key;
 mod minute;
 mod pepper;
+mod rehash;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ use tollgate_core::time::{Monotonic, Wall};
 pub use self::key::{ApiKey, CachedKey, KeySecret, KeyStatus, SECRETS_MAX};
 pub use self::minute::Minute;
 pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SecretHash};
+pub use self::rehash::Rehash;
 use crate::minted::MintedToken;
 use crate::reasons;
 use crate::{AuthRequest, AuthnResult, CredentialError, Identity, Proof, Unavailable};
@@ -52,6 +54,12 @@ pub trait ApiKeyStore: Send + Sync {
 
     /// Called when a key is accepted: once a minute while it is cached, and otherwise each time.
     fn note_use(&self, id: &str, minute: Minute);
+
+    /// Called at most once a minute when an accepted key should be stored with other hashes.
+    fn note_rehash(&self, _id: &str, _rehash: Rehash) {}
+
+    /// Called when a presented key cannot be verified, because its pepper is not configured.
+    fn note_missing_pepper(&self, _id: &str, _pepper: PepperId) {}
 
     /// Finds an imported key by its hash.
     fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>>;
@@ -131,7 +139,11 @@ impl ApiKeys {
                 if Arc::strong_count(&entry) == 1 {
                     self.store.cache(&entry.key.id);
                 }
-                own(self.admit(&entry, secret, request, now))
+                let result = self.admit(&entry, secret, request, now);
+                if matches!(result, AuthnResult::Verified(_)) && !request.is_preview() {
+                    self.move_to_current_pepper(&entry, secret, text, now);
+                }
+                own(result)
             }
             None => {
                 self.pad_refusal(started);
@@ -185,6 +197,19 @@ impl ApiKeys {
         }
     }
 
+    fn move_to_current_pepper(&self, entry: &CachedKey, secret: usize, text: &str, now: Wall) {
+        let peppers = &self.settings.peppers;
+        let Some(proven) = entry.key.secrets.get(secret) else { return };
+        if !entry.key.needs_rehash(proven, peppers) || !entry.may_rehash(Minute::of(now)) {
+            return;
+        }
+        let hashed = match MintedToken::parse(text) {
+            Some(minted) if !proven.is_imported => minted.secret,
+            _ => text,
+        };
+        self.store.note_rehash(&entry.key.id, entry.key.rehash(proven, hashed.as_bytes(), peppers));
+    }
+
     /// Spins until [`REFUSAL_TIME`] has elapsed, which is too short to yield.
     fn pad_refusal(&self, started: Monotonic) {
         for _ in 0..SPINS_MAX {
@@ -203,6 +228,7 @@ impl ApiKeys {
         let stored = stored.filter(|(_, stored)| !stored.is_imported && stored.is_valid_at(now));
         let mut cached = None;
         let mut matched = None;
+        let mut can_verify = false;
         for (index, stored) in stored {
             let pepper = stored.hash.pepper;
             let presented = match cached {
@@ -212,7 +238,14 @@ impl ApiKeys {
             cached = Some((pepper, presented));
             if presented.is_some_and(|presented| presented.ct_eq(&stored.hash)) {
                 matched = Some(index);
+                break;
             }
+            can_verify |= presented.is_some();
+        }
+        if let Some((pepper, None)) = cached
+            && !can_verify
+        {
+            self.store.note_missing_pepper(minted.id, pepper);
         }
         if cached.is_none() {
             // Hash for unknown IDs too, to equalize timing.

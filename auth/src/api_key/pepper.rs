@@ -36,9 +36,20 @@ pub struct Peppers {
     all: Box<[(PepperId, hmac::Key)]>,
 }
 
+impl PepperId {
+    /// The empty pepper, which every configuration has.
+    pub const NONE: Self = Self(0);
+}
+
+impl fmt::Display for PepperId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:08x}", self.0)
+    }
+}
+
 impl SecretHash {
     /// A dummy hash, compared when no key exists to equalize timing.
-    pub const NONE: Self = Self { pepper: PepperId(0), digest: [0; DIGEST_BYTES] };
+    pub const NONE: Self = Self { pepper: PepperId::NONE, digest: [0; DIGEST_BYTES] };
 
     /// Rebuilds a hash from [`SecretHash::digest`].
     pub fn new(pepper: PepperId, digest: &[u8]) -> Option<Self> {
@@ -78,13 +89,23 @@ impl Peppers {
             // Zero is taken.
             (PepperId(u32::from_be_bytes(id).max(1)), key)
         });
-        let none = (PepperId(0), hmac::Key::new(hmac::HMAC_SHA256, b""));
+        let none = (PepperId::NONE, hmac::Key::new(hmac::HMAC_SHA256, b""));
         Self { all: named.chain([none]).collect() }
     }
 
     /// Whether the configuration has one.
     pub fn has_any(&self) -> bool {
         self.all.len() > 1
+    }
+
+    /// Their IDs, newest first; the last is [`PepperId::NONE`].
+    pub fn ids(&self) -> impl Iterator<Item = PepperId> {
+        self.all.iter().map(|(id, _)| *id)
+    }
+
+    /// The ID of the one that hashes new secrets.
+    pub fn current(&self) -> PepperId {
+        self.ids().next().unwrap_or(PepperId::NONE)
     }
 
     /// Hashes with the current pepper.

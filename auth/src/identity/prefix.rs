@@ -33,9 +33,19 @@ impl NamePrefix {
         self.text.as_deref() == Some("")
     }
 
+    /// The prefix as the file has it; empty if it sets none.
+    pub fn text(&self) -> &str {
+        self.text.as_deref().unwrap_or_default()
+    }
+
+    /// The starts of the names that it leaves to other providers.
+    pub fn foreign(&self) -> &[Box<str>] {
+        &self.foreign
+    }
+
     /// The text with which all of the provider's names start.
     pub fn start(&self) -> &str {
-        let text = self.text.as_deref().unwrap_or_default();
+        let text = self.text();
         text.split_once(Self::TENANT).map_or(text, |(start, _)| start)
     }
 
@@ -49,7 +59,7 @@ impl NamePrefix {
 
     /// The name with this prefix.
     pub(crate) fn apply(&self, name: &str, tenant: Option<&str>) -> Result<Box<str>, ValueError> {
-        let text = self.text.as_deref().unwrap_or_default();
+        let text = self.text();
         let prefixed = match tenant {
             Some(tenant) => text.replace(Self::TENANT, tenant) + name,
             None => [text, name].concat(),

@@ -42,3 +42,6 @@ pub const LEVEL_OF_EXACT_REFUNDS: u32 = 23;
 
 /// The first level at which all members prove the cluster's secret by TLS, and none sends it.
 pub const LEVEL_OF_SECRET_TLS: u32 = 24;
+
+/// The first level at which a secret of an API key can have a hash under each of several peppers.
+pub const LEVEL_OF_REHASHED_KEYS: u32 = 24;

@@ -128,11 +128,12 @@ pub(super) fn run(
 }
 
 /// Reports the data that a file would strand, and adds warnings for data that is stranded already.
-/// Lost credits are always an error, because a node that has no baseline does not start with them.
+/// Lost credits and peppers are always errors, because a node without a baseline does not start.
 fn find_stranded(path: &str, summary: &mut Summary, stored: &Dependencies) -> Option<Report> {
     let mut file = summary.definitions.take()?;
     file.has_tiers |= stored.has_tiers;
-    let is_error = |row: &DependencyRow| !row.stranded || file.lost_credits(&row.on).is_some();
+    let is_error =
+        |row: &DependencyRow| !row.stranded || file.refusal_without_baseline(&row.on).is_some();
     let issues = |are_errors: bool| {
         let rows = stored.dependencies.iter().filter(|row| is_error(row) == are_errors);
         let findings = Finding::collect(rows, |on| file.unconfirmed_lack(on));

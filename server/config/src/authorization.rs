@@ -69,6 +69,10 @@ pub struct Authorization {
     pub acme: Option<Arc<crate::Acme>>,
     /// Limits whose balances and history a reload may orphan.
     pub retired_limits: Arc<[String]>,
+    /// The IDs of peppers whose keys may stop working.
+    pub retired_peppers: Vec<String>,
+    /// Prefixes whose stored names may be left behind.
+    pub retired_prefixes: Vec<RetiredPrefix>,
     /// The former names of limits, tiers and providers.
     pub renames: Arc<Renames>,
     /// The routes of included files without which a laxer route would get their requests.
@@ -85,6 +89,26 @@ impl Authorization {
             .map(|it| (self.renames.providers.stored(&it.name).into(), it.issuer.clone()))
             .collect()
     }
+}
+
+/// A prefix that a provider has given up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RetiredPrefix {
+    /// The provider's name.
+    pub provider: String,
+    /// Whether it was that of the users or of the clients.
+    pub kind: NameKind,
+    /// The prefix; empty if there was none.
+    pub text: String,
+}
+
+/// The two names of a caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum NameKind {
+    /// The identity's user.
+    User,
+    /// The identity's client.
+    Client,
 }
 
 /// A route that guards requests, and the included file that has it.

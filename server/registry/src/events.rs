@@ -53,6 +53,9 @@ tollgate_runtime::declare_events! {
             [listener, reason, source, who, number, suppressed],
         /// A reload changed `listeners.admin.roles`.
         pub(crate) CERTIFICATE_ROLES_CHANGED = INFO "certificate_roles_changed" [roles],
+        /// An API key was rejected because this process lacks the pepper with this ID. Further such
+        /// keys are not logged. Action: Give every node and agent the same peppers.
+        pub(crate) PEPPER_MISSING = WARN "pepper_missing" [pepper, key],
         /// The starting node has not received all records yet, and rejects API keys until it has.
         /// Action: If it persists, check `tollgate cluster status`.
         pub(crate) RECORDS_AWAITED = WARN "records_awaited" [],

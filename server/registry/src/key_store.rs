@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tollgate_auth::{ApiKeyStore, CachedKey, Minute, SecretHash};
+use tollgate_auth::{ApiKeyStore, CachedKey, Minute, PepperId, Rehash, SecretHash};
 use tollgate_core::time::Monotonic;
 
 use super::{NEVER, RecordCache, Registry};
@@ -26,6 +26,16 @@ impl ApiKeyStore for Registry {
 
     fn note_use(&self, id: &str, minute: Minute) {
         self.key_uses.recent.note(id, minute);
+    }
+
+    fn note_rehash(&self, id: &str, rehash: Rehash) {
+        if self.has_store() {
+            self.rehashes.add(id, rehash);
+        }
+    }
+
+    fn note_missing_pepper(&self, id: &str, pepper: PepperId) {
+        self.rehashes.report_missing(id, pepper);
     }
 
     fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {

@@ -117,11 +117,13 @@ impl Registry {
                 }
                 // The stored expiry, since a rejected rotation does not shorten it.
                 let expiry = key.secrets.iter().filter_map(|secret| secret.until).min();
+                // Counted now, because both may get the same end.
+                let valid = key.distinct_secrets().filter(|it| it[0].is_valid_at(now)).count();
                 for secret in &mut key.secrets {
                     secret.until = Some(secret.until.map_or(until, |end| end.min(until)));
                 }
                 key.secrets.retain(|secret| secret.is_valid_at(now));
-                if key.secrets.len() >= SECRETS_MAX {
+                if valid >= SECRETS_MAX && !key.secrets.is_empty() {
                     // There is no way to know which one the owner uses.
                     return Err(KeyError::Rotating(id.to_owned(), expiry.unwrap_or(until)));
                 }
@@ -287,7 +289,7 @@ impl Registry {
         })
     }
 
-    fn load_key(&self, id: &str) -> Result<(u64, ApiKey), KeyError> {
+    pub(super) fn load_key(&self, id: &str) -> Result<(u64, ApiKey), KeyError> {
         let row = API_KEYS.get(self, id.as_bytes()).ok_or_else(|| KeyError::Unknown(id.into()))?;
         Ok((row.record.revision(), self.respell_key(row.value, Aliases::current)))
     }
@@ -303,12 +305,7 @@ impl Registry {
             let (revision, before) = self.load_key(id)?;
             let mut after = before.clone();
             let edited = edit(&mut after)?;
-            let is_removed = |gone: &&KeySecret| {
-                !after.secrets.iter().any(|stored| stored.hash.ct_eq(&gone.hash))
-            };
-            let gone = before.secrets.iter().filter(is_removed);
-            let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
-            writes.push(self.put(&after, revision));
+            let mut writes = self.replacement(&before, &after, revision);
             writes.extend(receipt.clone());
             if self.try_write(writes).await? {
                 return Ok((before, after, edited));
@@ -318,6 +315,25 @@ impl Registry {
             }
         }
         Err(KeyError::Busy)
+    }
+
+    /// The writes that replace a key's record, and the lookup records of its imported secrets.
+    pub(super) fn replacement(
+        &self,
+        before: &ApiKey,
+        after: &ApiKey,
+        revision: u64,
+    ) -> Vec<RecordWrite> {
+        let has =
+            |key: &ApiKey, one: &KeySecret| key.secrets.iter().any(|it| it.hash.ct_eq(&one.hash));
+        let gone = before.secrets.iter().filter(|it| !has(after, it));
+        let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
+        for added in after.secrets.iter().filter(|it| it.is_imported && !has(before, it)) {
+            let id = after.id.as_bytes().to_vec();
+            writes.push(IMPORTED_KEYS.compare_and_swap(&imported_id(&added.hash), 0, Some(&id)));
+        }
+        writes.push(self.put(after, revision));
+        writes
     }
 
     fn put(&self, key: &ApiKey, revision: u64) -> RecordWrite {

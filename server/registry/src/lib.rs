@@ -31,6 +31,7 @@ mod keys;
 mod names;
 mod provider_scope;
 mod record_cache;
+mod rehashes;
 mod revocations;
 mod rollout_owners;
 mod rollout_ownership;
@@ -76,6 +77,7 @@ pub use self::key_uses::{KeyUse, KeyUses};
 pub use self::keys::{ExternalKey, ImportSummary};
 pub use self::provider_scope::{ProviderScope, TokenProvider};
 pub use self::record_cache::RecordCache;
+use self::rehashes::Rehashes;
 pub use self::revocations::{RevocationRecord, Subject};
 pub use self::rollout_owners::Owners;
 pub use self::rollout_ownership::Ownership;
@@ -110,6 +112,7 @@ pub struct Registry {
     key_cache: DecodedCache<CachedKey>,
     client_cache: DecodedCache<Client>,
     key_uses: UseRecorder,
+    rehashes: Rehashes,
     /// Whether a webhook wants the ends of rollouts.
     reports_ended_rollouts: AtomicBool,
     /// The record store, once this node is a member.
@@ -141,6 +144,7 @@ impl Registry {
             }),
             client_cache: DecodedCache::new(|name, value| Some(codec::decode_client(name, value))),
             key_uses: UseRecorder::default(),
+            rehashes: Rehashes::default(),
             reports_ended_rollouts: AtomicBool::new(false),
             store: OnceLock::new(),
             steady_clock: SteadyClock::new(&*clock),
@@ -285,7 +289,7 @@ impl Registry {
         max.is_some_and(|max| self.age(self.now()).is_none_or(|age| age > max))
     }
 
-    /// All of group 0, for a single node's backup.
+    /// All of group 0.
     pub fn meta(&self) -> tollgate_raft::meta::MetaState {
         self.store.get().and_then(|store| store.meta()).unwrap_or_default()
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use tollgate_auth::{Aliases, ApiKey, Client, QuotaOverride, Renames};
 
-use crate::Registry;
-use crate::tables::{API_KEYS, CLIENTS};
+use crate::tables::{API_KEYS, CLIENTS, REVOCATIONS};
+use crate::{Registry, RevocationRecord};
 
 /// [`Aliases::stored`] or [`Aliases::current`].
 type Spelling = for<'a> fn(&'a Aliases, &'a str) -> &'a str;
@@ -25,14 +25,15 @@ impl Registry {
         API_KEYS.rows(&self.records(), None).map(|row| row.value).for_each(visit);
     }
 
-    /// Visits every client that was not deleted, with its stored names.
+    /// Visits every client, also the deleted ones, with its stored names.
     pub fn visit_stored_clients(&self, visit: impl FnMut(Client)) {
+        CLIENTS.rows(&self.records(), None).map(|row| row.value).for_each(visit);
+    }
+
+    /// Visits every revocation.
+    pub fn visit_revocations(&self, visit: impl FnMut(RevocationRecord)) {
         let records = self.records();
-        CLIENTS
-            .rows(&records, None)
-            .map(|row| row.value)
-            .filter(|it| !it.is_deleted)
-            .for_each(visit);
+        REVOCATIONS.rows(&records, None).filter_map(RevocationRecord::from_row).for_each(visit);
     }
 
     pub(crate) fn respell_key(&self, mut key: ApiKey, spell: Spelling) -> ApiKey {

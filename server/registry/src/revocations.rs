@@ -121,7 +121,7 @@ impl RevocationRecord {
         }
     }
 
-    fn from_row(row: Row<message::Revocation>) -> Option<Self> {
+    pub(super) fn from_row(row: Row<message::Revocation>) -> Option<Self> {
         let id = hex::encode(row.id());
         let message::Revocation { issuer, subject, issued_before, created, until, scope } =
             row.value;

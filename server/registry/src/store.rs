@@ -20,7 +20,7 @@ pub trait RecordStore: Send + Sync {
     /// The current records.
     fn records(&self) -> Records;
 
-    /// All of group 0, for a backup.
+    /// All of group 0.
     fn meta(&self) -> Option<MetaState> {
         None
     }
@@ -148,6 +148,10 @@ impl MemoryStore {
 impl RecordStore for MemoryStore {
     fn records(&self) -> Records {
         self.meta.lock().records().clone()
+    }
+
+    fn meta(&self) -> Option<MetaState> {
+        Some(self.meta.lock().clone())
     }
 
     fn age(&self) -> Option<Duration> {

@@ -11,7 +11,7 @@ use tollgate_service::dependencies::Census;
 use tollgate_service::ledger::Groups;
 
 use crate::events::{self, log};
-use crate::stranded::read_counters;
+use crate::stranded::{catch_up, read_counters};
 
 const LOST_SCOPE: &str = "a provider without `issuer` is gone, so its revocations or blocks for \
                           `none` would apply to all issuers";
@@ -48,7 +48,14 @@ impl ChangeRules {
         let mut rules = Self { baseline, data_dir };
         // Without a directory, no data has outlasted the last run.
         if rules.data_dir.is_some() {
-            rules.judge(config, &file.to_string(), decider, Occasion::Start)?;
+            let judge = || rules.judge(config, &file.to_string(), decider, Occasion::Start);
+            if let Err(report) = judge() {
+                // The records may have been repaired while this member was down.
+                if !decider.snapshot().authorization.clients.as_deref().is_some_and(catch_up) {
+                    return Err(report);
+                }
+                judge()?;
+            }
         }
         rules.accept(config);
         Ok(rules)
@@ -103,16 +110,14 @@ impl ChangeRules {
     fn stranded(&self, next: &Config, decider: &Decider, occasion: Occasion) -> Vec<String> {
         let last = self.baseline.as_ref();
         let next = Definitions::new(&next.authorization);
-        if last.is_some_and(|last| !next.may_refuse(last)) {
-            return Vec::new();
-        }
         let refusal = |on: &Dependency| match last {
             Some(last) => next.refusal(last, on),
-            None => next.lost_credits(on),
+            None => next.refusal_without_baseline(on),
         };
         let is_refused = |on: &Dependency| refusal(on).is_some();
-        let mut census = Census::new(decider, &is_refused);
-        if last.is_some() {
+        let callers = last.map_or(&[][..], |last| &last.callers);
+        let mut census = Census::new(decider, &is_refused).with_callers(callers);
+        if last.is_none_or(|last| next.may_strand_records(last)) {
             census.read_records();
         }
         let groups = match occasion {
@@ -120,7 +125,8 @@ impl ChangeRules {
             Occasion::Reload => Groups::ALL,
         };
         // A replica that has just moved away is its new member's to judge.
-        if let Err(error) = read_counters(&mut census, groups)
+        if last.is_none_or(|last| next.may_strand_counters(last))
+            && let Err(error) = read_counters(&mut census, groups)
             && occasion == Occasion::Reload
         {
             return vec![format!("cannot check whether this change strands counters: {error}")];

@@ -26,8 +26,8 @@ tollgate_runtime::declare_events! {
         /// Durable counters or revocations depend on something that the configuration lacks.
         /// Action: Restore it, set `renamed_from`, or list the limit in `retired_limits`.
         pub(crate) COUNTERS_ORPHANED = WARN "counters_orphaned" [],
-        /// Clients, or the own quotas of their API keys, depend on something that the configuration
-        /// lacks. Action: Restore it, set `renamed_from`, or change the records.
+        /// Clients or their API keys depend on something that the configuration lacks.
+        /// Action: Restore it, set `renamed_from`, or change the records.
         pub(crate) CLIENTS_STRANDED = WARN "clients_stranded" [client],
         /// API keys have a tier that the configuration lacks. `key` is one of them. Action: Define
         /// the tier in `tiers`, set `renamed_from`, or move the keys with `tollgate keys update`.

@@ -182,12 +182,24 @@ pub(crate) fn read_counters(census: &mut Census<'_>, groups: Groups) -> Result<(
     runtime.map_err(|_| DecideError::Internal)?.block_on(census.read_counters(groups))
 }
 
+/// Waits until a member has all acknowledged records; false if it cannot know that.
+pub(crate) fn catch_up(registry: &Registry) -> bool {
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    runtime.is_ok_and(|runtime| runtime.block_on(registry.catch_up()))
+}
+
 fn log_finding(finding: &Finding) {
     let DependencyRow { on, client, key, .. } = &finding.row;
     match on.kind {
         Kind::Credits | Kind::History | Kind::Hits => log!(events::COUNTERS_ORPHANED, "{finding}"),
         Kind::KeyTier => log!(events::TIER_REMOVED, tier = %on.name, %key, %client, "{finding}"),
-        Kind::ClientProvider | Kind::ClientTier | Kind::ClientQuota | Kind::KeyQuota => {
+        Kind::ClientProvider
+        | Kind::ClientTier
+        | Kind::ClientQuota
+        | Kind::KeyQuota
+        | Kind::Pepper
+        | Kind::UserNames
+        | Kind::ClientNames => {
             log!(events::CLIENTS_STRANDED, %client, "{finding}");
         }
     }

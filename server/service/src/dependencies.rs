@@ -1,4 +1,4 @@
-//! Counts the API keys, clients and durable counters by what they need from a configuration.
+//! Counts the records and durable counters by what they need from a configuration.
 //!
 //! A census reads all of them, so it must not run on a thread that decides requests.
 //! [`tollgate_config::stranded`] judges the result.
@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use tollgate_admin_api::view::{Dependencies, Dependency, DependencyKind as Kind, DependencyRow};
-use tollgate_auth::{KeyQuota, KeyStatus, QuotaOverride};
+use tollgate_auth::{Client, ClientStore as _, KeyQuota, KeyStatus, QuotaOverride};
+use tollgate_config::stranded::{CallerNames, NameKind};
 use tollgate_core::descriptor::Entry;
 use tollgate_core::key::Key;
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY, Quota, Unit, Window};
 use tollgate_core::store::DurableCounter;
 use tollgate_core::time::Wall;
+use tollgate_registry::{BlockTarget, Registry, Subject};
 
 use crate::decide::{DecideError, Decider};
 use crate::ledger::{AccountCursor, CounterName, Groups};
@@ -23,6 +25,7 @@ const ROWS_MAX: usize = 20_000;
 pub struct Census<'a> {
     decider: &'a Decider,
     is_wanted: &'a (dyn Fn(&Dependency) -> bool + Sync),
+    callers: &'a [CallerNames],
     rows: BTreeMap<Dependency, DependencyRow>,
     has_more: bool,
 }
@@ -30,14 +33,24 @@ pub struct Census<'a> {
 impl<'a> Census<'a> {
     /// An empty census of the dependencies that `is_wanted` accepts.
     pub fn new(decider: &'a Decider, is_wanted: &'a (dyn Fn(&Dependency) -> bool + Sync)) -> Self {
-        Self { decider, is_wanted, rows: BTreeMap::new(), has_more: false }
+        Self { decider, is_wanted, callers: &[], rows: BTreeMap::new(), has_more: false }
     }
 
-    /// Adds the clients, and the API keys that are neither revoked nor expired.
+    /// Also counts the data that has these providers' names of users and clients.
+    #[must_use]
+    pub fn with_callers(self, callers: &'a [CallerNames]) -> Self {
+        Self { callers, ..self }
+    }
+
+    /// Adds the clients, and the API keys, blocks and revocations that have not ended.
     pub fn read_records(&mut self) {
         let active = self.decider.snapshot();
         let Some(registry) = &active.authorization.clients else { return };
         registry.visit_stored_clients(|client| {
+            self.add_client(&client.name, Some(&client));
+            if client.is_deleted {
+                return;
+            }
             let tier = client.tier.iter().map(|tier| on_name(Kind::ClientTier, tier));
             let quotas = client.quotas.iter().map(|own| on_quota(Kind::ClientQuota, own));
             let none = client.providers.is_empty().then_some("");
@@ -61,7 +74,14 @@ impl<'a> Census<'a> {
             for own in &key.overrides {
                 self.add(on_quota(Kind::KeyQuota, own), &key.client, &key.id);
             }
+            for peppers in key.needed_peppers(now) {
+                let ids: Vec<_> = peppers.iter().map(ToString::to_string).collect();
+                self.add(on_name(Kind::Pepper, &ids.join(",")), &key.client, &key.id);
+            }
         });
+        if !self.callers.is_empty() {
+            self.read_guards(registry, now);
+        }
     }
 
     /// Adds the durable counters of these groups.
@@ -92,6 +112,65 @@ impl<'a> Census<'a> {
         }
     }
 
+    /// Adds the blocks and revocations that name a caller.
+    fn read_guards(&mut self, registry: &Registry, now: Wall) {
+        for block in registry.blocks().list(None, usize::MAX, |it| it.is_active(now)) {
+            match &block.target {
+                BlockTarget::Network(_) => {}
+                BlockTarget::User { name, issuer } => {
+                    self.add_user(name, |it| it.has_issuer(issuer));
+                }
+                BlockTarget::Client(name) => {
+                    self.add_client(name, registry.client(name).as_deref());
+                }
+            }
+        }
+        registry.visit_revocations(|revoked| {
+            if let Subject::User { user, .. } = &revoked.subject
+                && revoked.until.is_none_or(|until| now < until)
+            {
+                self.add_user(user, |it| !it.is_subject && it.has_issuer(&revoked.issuer));
+            }
+        });
+    }
+
+    fn add_user(&mut self, name: &str, applies_to: impl Fn(&CallerNames) -> bool) {
+        for names in self.callers {
+            if names.kind == NameKind::User && names.includes(name) && applies_to(names) {
+                self.add(names.dependency(), name, "");
+            }
+        }
+    }
+
+    /// A client's record says which providers may name it.
+    fn add_client(&mut self, name: &str, record: Option<&Client>) {
+        for names in self.callers {
+            let is_bound_to_others =
+                record.is_some_and(|it| !it.providers.is_empty() && !it.accepts(&names.provider));
+            if names.kind == NameKind::Client && names.includes(name) && !is_bound_to_others {
+                self.add(names.dependency(), name, "");
+            }
+        }
+    }
+
+    /// Adds a counter's value, if it is a caller. Routes count a caller without a client as
+    /// `user:NAME`, and one without a user as `client:NAME`.
+    fn add_counted_caller(&mut self, entry: &Entry<'_>) {
+        let (kind, name) = match (entry.key, entry.value.split_once(':')) {
+            ("client", Some(("user", name))) => (NameKind::User, name),
+            ("user", Some(("client", name))) => (NameKind::Client, name),
+            ("user", _) => (NameKind::User, entry.value),
+            ("client", _) => (NameKind::Client, entry.value),
+            _ => return,
+        };
+        if kind == NameKind::User {
+            self.add_user(name, |_| true);
+        } else {
+            let record = self.decider.active().authorization.client(name);
+            self.add_client(name, record.as_deref());
+        }
+    }
+
     fn add_counter(&mut self, key: Key, counter: &DurableCounter, now: Wall) {
         let Some(account) = counter.account() else { return };
         let Some(name) = CounterName::parse(&counter.text) else { return };
@@ -104,6 +183,9 @@ impl<'a> Census<'a> {
         } else {
             return;
         };
+        if !self.callers.is_empty() {
+            name.values.iter().for_each(|entry| self.add_counted_caller(entry));
+        }
         let active = self.decider.active();
         let mut on = on_name(kind, name.limit);
         for Entry { key, value } in &name.values {

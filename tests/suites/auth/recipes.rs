@@ -86,6 +86,14 @@ providers:
             ensure!(recipe.contains(from), "no `{from}` in {recipe}");
             recipe = recipe.replace(from, to);
         }
+        // A tier cannot be removed while a key has it.
+        let list = self.node.run_json(&["keys", "list", "--status", "active"])?;
+        for key in list["keys"].as_array().context("no keys")? {
+            if key["tier"].is_string() {
+                let id = key["id"].as_str().context("no ID")?;
+                self.node.run_json(&["keys", "revoke", id, "--yes"])?;
+            }
+        }
         let loads = self.node.wait_events("config_loaded", 1).await?.len();
         self.node.replace_config(&format!("{}\n{recipe}", self.base))?;
         self.node.wait_events("config_loaded", loads + 1).await.map(drop)

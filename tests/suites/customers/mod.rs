@@ -12,6 +12,7 @@ mod records;
 mod renames;
 mod reports;
 mod single_node;
+mod stranded;
 mod webhooks;
 
 use std::net::SocketAddr;

@@ -101,7 +101,7 @@ async fn check_and_reload_find_the_same() -> anyhow::Result<()> {
         ("tickets", "other", 2, true),
         ("client, route", "route, client", 1, true),
         ("silver", "other", 2, true),
-        ("yearly", "other", 2, false),
+        ("yearly", "other", 2, true),
         ("window: year", "window: month", 1, false),
         ("100/m", "6000/h", 1, false),
     ] {

@@ -312,11 +312,13 @@ async fn agent_counts_or_fails_closed() -> anyhow::Result<()> {
         Ok(node.run_json(&["status"])?["troubles"].to_string().contains("second-billed"))
     })
     .await?;
-    // This removes a metered limit that has history.
-    reload(&node, "first", "second").await?;
+    // This replaces a metered limit that has history.
+    let file = node.config_file();
+    let renamed = std::fs::read_to_string(&file)?.replace("first", "second");
+    node.replace_config(&format!("{renamed}\nretired_limits: [first-billed]\n"))?;
+    until("the node's new file", async || is_active(node.admin_addr(), &file).await).await?;
     ensure!(call(&old).await? == 0 && call(&new).await? == 0);
     ensure!(billed(&node)? == 3);
-    wait_logged(node.process(), "counters_orphaned", "first-billed` is not configured").await?;
     ensure!(startup::events(node.process(), "config_rejected").is_empty());
     Ok(())
 }

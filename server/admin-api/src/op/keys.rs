@@ -25,6 +25,9 @@ operations! { KeyOperations:
         /// Returns only keys that are known to be unused for this long. Time before a key's
         /// creation, or in which uses were not recorded, does not count.
         unused_seconds: usize = Param::count(0, crate::keys::UNUSED_MAX.as_secs() as usize),
+        /// Returns only keys that would stop working without the peppers after the first.
+        /// Default: false.
+        old_pepper: bool,
         after: Option<String> = AFTER,
         limit: usize = PAGE_SIZE,
     } -> view::Keys;

@@ -24,7 +24,7 @@ pub struct DependencyRow {
     pub on: Dependency,
     /// The number of dependent entries.
     pub count: usize,
-    /// The client of one of them; empty if that has none.
+    /// The client, or for a provider's user names the user, of one of them; empty if that has none.
     pub client: String,
     /// The ID of one of the API keys; empty for clients and counters.
     pub key: String,
@@ -32,13 +32,14 @@ pub struct DependencyRow {
     pub stranded: bool,
 }
 
-/// A limit, tier or provider, in the form in which stored data needs it.
+/// A limit, tier, provider or pepper, in the form in which stored data needs it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Dependency {
     /// The kind of stored data.
     pub kind: DependencyKind,
     /// The stored name of the limit, tier or provider. Empty for a client without providers.
+    /// For peppers, their comma-separated IDs.
     pub name: String,
     /// The window's length; 0 for a quota without a period. Null if any length fits.
     pub window_ms: Option<u64>,
@@ -47,7 +48,8 @@ pub struct Dependency {
     /// Whether the counters' limit had `max_values`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub max_values: bool,
-    /// The counters' values that name a route, tier or provider, by key.
+    /// The counters' values that name a route, tier or provider, by key. For a provider's names,
+    /// its `prefix` and any `issuer`.
     pub values: BTreeMap<String, String>,
 }
 
@@ -72,4 +74,10 @@ pub enum DependencyKind {
     KeyTier,
     /// An API key's own quota.
     KeyQuota,
+    /// A valid secret of an API key, which needs one of these peppers.
+    Pepper,
+    /// A block, revocation or counter with a name that a provider gives its users.
+    UserNames,
+    /// A block, record or counter with a name that a provider gives its clients.
+    ClientNames,
 }

@@ -32,7 +32,8 @@ impl Handle<op::Status> for &Api {
 impl Handle<op::Dependencies> for &Api {
     async fn handle(self, _: op::Dependencies, _: &Call) -> ApiResult<view::Dependencies> {
         self.node.decider.ledger().catch_up(Groups::ALL).await.map_err(DecideError::from)?;
-        let mut census = Census::new(&self.node.decider, &|_| true);
+        let callers = self.node.decider.active().authorization.definitions.callers.clone();
+        let mut census = Census::new(&self.node.decider, &|_| true).with_callers(&callers);
         census.read_counters(Groups::ALL).await?;
         census.read_records();
         Ok(census.finish())

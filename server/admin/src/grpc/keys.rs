@@ -50,6 +50,7 @@ async fn page(
         contains: non_empty(message.contains),
         status: status(message.status)?.map(|it| KeyStatus::from(it).name().to_owned()),
         unused_seconds: unused_seconds as usize,
+        old_pepper: false,
         after: non_empty(message.page_token),
         limit,
     };

@@ -41,10 +41,12 @@ pub(crate) struct KeyHandler<'a> {
 
 impl Handle<op::ListKeys> for KeyHandler<'_> {
     async fn handle(self, op: op::ListKeys, _: &Call) -> ApiResult<Keys> {
-        let op::ListKeys { client, contains, status, unused_seconds, after, limit } = op;
+        let op::ListKeys { client, contains, status, unused_seconds, old_pepper, after, limit } =
+            op;
         let (now, uses) = (self.decider.ledger().wall(), self.registry.key_uses());
         let unused = (unused_seconds > 0).then(|| Duration::from_secs(unused_seconds as u64));
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
+        let pepper = self.decider.active().authorization.issuing.peppers.current();
         let is_match = |key: &ApiKey| {
             client.as_ref().is_none_or(|client| *key.client == **client)
                 && status.as_ref().is_none_or(|status| key.status.name() == status)
@@ -56,6 +58,7 @@ impl Handle<op::ListKeys> for KeyHandler<'_> {
                         || labels.any(|it| has(&it, part))
                 })
                 && unused.is_none_or(|length| uses.of(key).is_unused_for(length, now))
+                && (!old_pepper || key.needed_peppers(now).iter().any(|it| !it.contains(&pepper)))
         };
         let (keys, has_more) = self.registry.list_keys(after.as_deref(), limit, is_match);
         let next = keys.last().filter(|_| has_more).map(|key| key.id.to_string());
@@ -346,7 +349,7 @@ fn networks(key: &ApiKey) -> Vec<String> {
 }
 
 fn row(key: &ApiKey, now: Wall) -> KeyRow {
-    let secrets = key.secrets.iter().filter(|secret| secret.is_valid_at(now));
+    let secrets = key.distinct_secrets().filter_map(<[_]>::first).filter(|it| it.is_valid_at(now));
     KeyRow {
         id: key.id.to_string(),
         name: key.name.to_string(),

@@ -39,7 +39,8 @@ Examples:
   tollgate keys list
   tollgate keys list --client acme -o json | jq '.keys[].id'
   tollgate keys list --status suspended
-  tollgate keys list --status active --unused 90d";
+  tollgate keys list --status active --unused 90d
+  tollgate keys list --old-pepper";
 
 pub(super) const SHOW_HELP: &str = "\
 Examples:

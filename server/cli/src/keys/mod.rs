@@ -74,6 +74,9 @@ enum KeysCommand {
         /// Only keys that are known to be unused for this long, such as `90d`
         #[arg(long, value_name = "TIME", value_parser = unused)]
         unused: Option<Duration>,
+        /// Only keys that would stop working without the peppers after the first
+        #[arg(long)]
+        old_pepper: bool,
         /// Maximum number of rows, from 1 to 1000 [default: all]
         #[arg(short, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
         n: Option<u32>,
@@ -268,7 +271,7 @@ impl KeysArgs {
                 let verb = if dry_run { "Would create" } else { "Created" };
                 self.print_issued(&admin.call(&op::CreateKey { dry_run, body })?, verb)?;
             }
-            KeysCommand::List { client, contains, status, unused, n, after } => {
+            KeysCommand::List { client, contains, status, unused, old_pepper, n, after } => {
                 let [client, contains, after] = [client, contains, after].map(Some);
                 let status = status.map(|status| status.name().to_owned());
                 let unused_seconds = unused.map_or(0, |length| length.as_secs() as usize);
@@ -277,6 +280,7 @@ impl KeysArgs {
                     contains,
                     status,
                     unused_seconds,
+                    old_pepper,
                     after,
                     limit: rows(n),
                 };

@@ -137,12 +137,15 @@ section! {
         ///
         /// See `docs/concepts/identity.md#storage`.
         ///
-        /// New and rotated keys use the first pepper.
-        ///
-        /// Existing keys keep working when you set the first pepper. Losing a pepper invalidates
-        /// the keys that were hashed with it. To replace one, list the new one first and rotate the
-        /// keys. Remove the old one after the rotated keys' previous secrets have expired.
+        /// New and rotated keys use the first pepper, and keys of another pepper move to it when a
+        /// node accepts them. Existing keys keep working when you set the first pepper. A start or
+        /// reload fails if it would remove a pepper that keys still need.
         pub(crate) peppers: Vec<String>,
+        /// IDs of lost peppers whose API keys may stop working. The error about a missing pepper has
+        /// its ID. Default: none.
+        ///
+        /// See `docs/concepts/identity.md#replace-a-pepper`.
+        pub(crate) retired_peppers: Vec<String>,
         /// Response to a revoked key with the correct secret. Default: `forbidden`.
         pub(crate) revoked: RawRevokedKey,
         /// Rate of invalid keys that one address may send to a node. Further invalid keys get a

@@ -74,7 +74,7 @@ pub(super) use self::listeners::{OFF, RawAdminListener, RawClientAuth, RawListen
 pub(crate) use self::node::RawNode;
 pub use self::provider::LEEWAY_MAX;
 pub(super) use self::provider::{
-    RawClaims, RawCredentialSource, RawJwt, RawProvider, RawTokenBinding,
+    RawClaims, RawCredentialSource, RawJwt, RawProvider, RawRetiredPrefixes, RawTokenBinding,
 };
 pub(super) use self::ratelimit::{RawHeaderNames, RawHeaderStyle, RawRatelimit};
 pub(super) use self::requirement::RawRequirement;
@@ -160,11 +160,17 @@ pub(super) struct RawConfig {
     ///
     /// A name has 1 to 64 characters from `a`-`z`, `0`-`9`, `_` and `-`.
     pub(super) limits: BTreeMap<String, RawLimit>,
-    /// Credit and metered limits that this file may remove or redefine, although their counters
-    /// have balances or history. Default: none.
+    /// Limits that this file may remove or redefine, although they have balances, history or own
+    /// quotas of clients. Default: none.
     ///
     /// The counters stay stored. See `docs/guides/change-plans.md`.
     pub(super) retired_limits: Vec<String>,
+    /// Former prefixes that this file may change, although blocks, records or counters have names
+    /// with them, by provider. Default: none.
+    ///
+    /// That data stays stored, and no longer applies to the provider's callers. See
+    /// `docs/guides/change-plans.md#change-a-prefix`.
+    pub(super) retired_prefixes: BTreeMap<String, RawRetiredPrefixes>,
     /// Authentication providers, by name. Each has exactly one of `jwt`, `api_key`, `certificate`,
     /// `introspection` and `http`. Default: none. Range: at most {PROVIDERS_MAX} entries.
     ///

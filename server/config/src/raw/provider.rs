@@ -328,3 +328,18 @@ section! {
 fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
+
+section! {
+    /// The former prefixes of one provider.
+    #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
+    pub(crate) struct RawRetiredPrefixes {
+        /// The former `user_prefix`; `""` if there was none. Default: none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schemars(with = "String"))]
+        pub(crate) user: Option<String>,
+        /// The former `client_prefix`; `""` if there was none. Default: none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schemars(with = "String"))]
+        pub(crate) client: Option<String>,
+    }
+}

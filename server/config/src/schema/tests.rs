@@ -115,6 +115,7 @@ fn example_lists_every_property_with_default() {
         if [
             ".cluster.members.*.",
             ".webhooks.*.",
+            ".retired_prefixes.*.",
             ".limits.*.week_start",
             ".limits.*.rollover",
             ".limits.*.max_values",

@@ -15,7 +15,7 @@ use tollgate_core::limit::Algorithm;
 use tollgate_runtime::files::open_regular;
 use tollgate_runtime::private_fs;
 
-use super::{Definitions, Lack};
+use super::{CallerNames, Definitions, Lack};
 use crate::authorization::IncludedGuard;
 use crate::{Config, Issue};
 
@@ -35,6 +35,10 @@ pub struct Baseline {
     pub(super) routes: BTreeSet<String>,
     pub(super) renamed: Renamed,
     pub(super) retired: Vec<String>,
+    /// Their IDs, which the API keys' records have too.
+    pub(super) peppers: BTreeSet<String>,
+    /// The names that its providers gave their callers.
+    pub callers: Vec<CallerNames>,
     included_guards: Vec<IncludedGuard>,
     /// Whether a provider of tokens has no `issuer`.
     pub has_unnamed_issuer: bool,
@@ -43,6 +47,8 @@ pub struct Baseline {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct KnownLimit {
+    /// The keys that it counts by.
+    pub(super) by: Vec<String>,
     pub(super) form: Option<CounterForm>,
     pub(super) is_billed: bool,
     /// Whether it counts by the name of a route, tier or provider.
@@ -76,6 +82,7 @@ impl Baseline {
         for limit in definitions.limits.values() {
             let name = limit.stored_name();
             let known = KnownLimit {
+                by: keys_of(limit),
                 form: CounterForm::of(limit),
                 is_billed: limit.is_billed(),
                 counts_by_name: limit.by.iter().any(|by| definitions.counts_by_name(name, &by.0)),
@@ -93,6 +100,8 @@ impl Baseline {
             routes: definitions.routes.iter().map(ToString::to_string).collect(),
             renamed: Renamed::new(&all.renames),
             retired: all.retired_limits.to_vec(),
+            peppers: definitions.peppers,
+            callers: definitions.callers,
             included_guards: all.included_guards.iter().map(relative).collect(),
             has_unnamed_issuer: all.token_providers().iter().any(|(_, issuer)| !issuer.is_named()),
         }
@@ -139,6 +148,11 @@ impl Baseline {
         issues
     }
 
+    /// Whether this configuration had a tier with this current or former name.
+    pub(super) fn defines_tier(&self, name: &str) -> bool {
+        self.tiers.contains(name) || self.renamed.tiers.contains_key(name)
+    }
+
     /// Whether this configuration had the part that the next one lacks for a dependency.
     pub(super) fn had(&self, on: &Dependency, lack: &Lack) -> bool {
         let limit = self.limits.get(&on.name);
@@ -149,7 +163,12 @@ impl Baseline {
             Kind::ClientQuota | Kind::KeyQuota => {
                 limit.is_some() || self.renamed.limits.contains_key(&on.name)
             }
-            Kind::ClientProvider | Kind::ClientTier | Kind::KeyTier => true,
+            Kind::ClientProvider
+            | Kind::ClientTier
+            | Kind::KeyTier
+            | Kind::Pepper
+            | Kind::UserNames
+            | Kind::ClientNames => true,
         };
         // Without any, all names are valid.
         let had_name = |name, all: &BTreeSet<String>, renamed: &BTreeMap<String, _>| {
@@ -160,7 +179,9 @@ impl Baseline {
                 Lack::Tier(name) => had_name(name, &self.tiers, &self.renamed.tiers),
                 Lack::Provider(name) => had_name(name, &self.providers, &self.renamed.providers),
                 Lack::Route(id) => self.routes.contains(id),
-                Lack::Limit | Lack::Form | Lack::StoredName => true,
+                Lack::Limit | Lack::Form | Lack::StoredName | Lack::Pepper | Lack::Prefix(_) => {
+                    true
+                }
             }
     }
 }
@@ -170,7 +191,7 @@ impl CounterForm {
     pub(super) fn of(limit: &RouteLimit) -> Option<Self> {
         let quota = limit.quota.filter(|it| it.algorithm == Algorithm::FixedWindow)?;
         Some(Self {
-            by: limit.by.iter().map(|(key, _)| key.to_string()).collect(),
+            by: keys_of(limit),
             window_nanos: (!quota.window.is_endless()).then(|| quota.window.nanos()),
             has_max_values: quota.values_max > 0,
         })
@@ -203,4 +224,9 @@ impl Renamed {
             providers: copy(&renames.providers),
         }
     }
+}
+
+/// The keys that a limit counts by.
+pub(super) fn keys_of(limit: &RouteLimit) -> Vec<String> {
+    limit.by.iter().map(|(key, _)| key.to_string()).collect()
 }

@@ -33,6 +33,10 @@ pub enum Lack {
     Provider(String),
     /// This route.
     Route(String),
+    /// The pepper with which a secret was hashed.
+    Pepper,
+    /// This prefix of a provider.
+    Prefix(String),
 }
 
 impl Finding {
@@ -51,27 +55,45 @@ impl Finding {
         all.into_values().collect()
     }
 
+    /// The newest of the peppers that would do.
+    fn pepper(&self) -> String {
+        shown(self.row.on.name.split(',').next().unwrap_or_default())
+    }
+
+    fn caller_noun(&self) -> &'static str {
+        if self.row.on.kind == Kind::UserNames { "user" } else { "client" }
+    }
+
     /// The cause, and the change of the file that removes it.
     fn cause(&self) -> (String, String) {
-        let limit = shown(&self.row.on.name);
+        let name = shown(&self.row.on.name);
         let missing = |noun: &str, name: &str| {
             let name = shown(name);
             let repair = format!("define it, give its successor `renamed_from: {name}`");
             (format!("{noun} `{name}` is not configured"), repair)
         };
         match &self.lack {
-            Lack::Limit => missing("limit", &limit),
+            Lack::Limit => missing("limit", &name),
             Lack::Tier(name) => missing("tier", name),
             Lack::Provider(name) => missing("provider", name),
             Lack::Route(id) => (missing("route", id).0, "restore the route's `id`".to_owned()),
+            Lack::Pepper => (
+                format!("the pepper with the ID `{}` is not configured", self.pepper()),
+                "keep it in `authorization.api_keys.peppers`, after the new one".to_owned(),
+            ),
+            Lack::Prefix(old) => {
+                let noun = self.caller_noun();
+                let cause = format!("provider `{name}` no longer has the `{noun}_prefix` {old:?}");
+                (cause, "restore the prefix".to_owned())
+            }
             Lack::Form => (
                 format!(
-                    "limit `{limit}` has another `by` or window, or has gained or lost `max_values`"
+                    "limit `{name}` has another `by` or window, or has gained or lost `max_values`"
                 ),
                 "restore them".to_owned(),
             ),
             Lack::StoredName => (
-                format!("`renamed_from` makes limit `{limit}` count under another name"),
+                format!("`renamed_from` makes limit `{name}` count under another name"),
                 "start that list with the name that the counters have".to_owned(),
             ),
         }
@@ -94,6 +116,26 @@ impl fmt::Display for Finding {
                 format!("{}, such as `{}`", counted(*count, "API key"), shown(key)),
                 "run `tollgate keys update`".to_owned(),
             ),
+            Kind::Pepper => (
+                format!("{}, such as `{}`", counted(*count, "API key"), shown(key)),
+                format!(
+                    "first rotate or revoke the keys that `tollgate keys list --old-pepper` shows; \
+                     if the pepper is lost, give its keys up with `retired_peppers: [\"{}\"]` \
+                     beside `peppers`",
+                    self.pepper()
+                ),
+            ),
+            Kind::UserNames | Kind::ClientNames => {
+                let noun = self.caller_noun();
+                let old = if let Lack::Prefix(old) = &self.lack { old } else { "" };
+                (
+                    format!("its {noun}s ({count} in all, such as for `{}`)", shown(client)),
+                    format!(
+                        "first create them under the new names, and then confirm with \
+                         `retired_prefixes: {{{name}: {{{noun}: {old:?}}}}}`"
+                    ),
+                )
+            }
         };
         let effect = match on.kind {
             Kind::ClientProvider if name.is_empty() => {
@@ -105,6 +147,9 @@ impl fmt::Display for Finding {
             Kind::ClientProvider => "the credentials of",
             Kind::ClientTier | Kind::KeyTier => "the plan of",
             Kind::ClientQuota | Kind::KeyQuota => "the own quota of",
+            Kind::Pepper => "the secret of",
+            Kind::UserNames => "the blocks, revocations and counters of",
+            Kind::ClientNames => "the blocks, records and counters of",
         };
         let (cause, repair) = self.cause();
         write!(f, "{cause}, which strands {effect} {holders}; {repair}, or {other}")

@@ -1,4 +1,5 @@
-//! Passes the uses of API keys on: from an agent to its node, and from a node to group 0.
+//! Passes the uses of API keys on: from an agent to its node, and from a node to group 0. A node
+//! also stores the hashes that used keys get under a new pepper.
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Saves the uses for as long as it is polled.
 pub(super) async fn keep_key_uses_saved(decider: &Decider, registry: &Registry) {
     loop {
+        registry.save_rehashes().await;
         save(decider, registry).await;
         sleep(INTERVAL).await;
     }

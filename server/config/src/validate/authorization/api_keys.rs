@@ -8,9 +8,8 @@ use std::time::Duration;
 use tollgate_auth::minted::{PREFIX_BYTES_MAX, is_prefix};
 use tollgate_auth::{ApiKeySettings, PEPPER_BYTES_MIN, PEPPERS_MAX, Peppers};
 
-use super::Field;
-use super::names::{self, NameKind};
-use crate::authorization::{InvalidKeyLimit, Provider};
+use super::{Field, names};
+use crate::authorization::{InvalidKeyLimit, NameKind, Provider};
 use crate::quantity::{HumanDuration, Rate};
 use crate::raw::lengths::PROVIDER_LIST_MAX;
 use crate::raw::{RawAuthorization, RawRevokedKey, WRONG_KEYS_WINDOW};

@@ -144,6 +144,8 @@ pub(super) fn validate(
         webhooks: super::webhooks::validate(root, raw, inputs),
         acme: super::acme::validate(root, raw, inputs),
         retired_limits: raw.retired_limits.as_slice().into(),
+        retired_peppers: raw.authorization.api_keys.retired_peppers.clone(),
+        retired_prefixes: names::retired(&raw.retired_prefixes),
         renames,
         included_guards,
         files: std::mem::take(&mut inputs.key_files),

@@ -16,15 +16,9 @@ use tollgate_auth::{
 use tollgate_core::route::Match;
 
 use super::Field;
-use crate::authorization::{Provider, ProviderSettings};
+use crate::authorization::{NameKind, Provider, ProviderSettings, RetiredPrefix};
+use crate::raw::RawRetiredPrefixes;
 use crate::raw::lengths::ID_PREFIX_BYTES_MAX;
-
-/// The two names of a caller.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum NameKind {
-    User,
-    Client,
-}
 
 /// Who chooses a provider's names. Of two origins that meet, the later gets the error.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -76,6 +70,20 @@ pub(super) fn prefix(field: &Field<'_>, raw: Option<&str>, has_tenants: bool) ->
         }
     }
     NamePrefix::new(raw)
+}
+
+/// The entries of `retired_prefixes`. Their providers may be gone.
+pub(super) fn retired(raw: &BTreeMap<String, RawRetiredPrefixes>) -> Vec<RetiredPrefix> {
+    let mut all = Vec::new();
+    for (provider, prefixes) in raw {
+        for (kind, text) in [(NameKind::User, &prefixes.user), (NameKind::Client, &prefixes.client)]
+        {
+            if let Some(text) = text {
+                all.push(RetiredPrefix { provider: provider.clone(), kind, text: text.clone() });
+            }
+        }
+    }
+    all
 }
 
 /// The texts with which the prefixed names of providers start.
