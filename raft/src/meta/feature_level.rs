@@ -46,3 +46,6 @@ pub const LEVEL_OF_SECRET_TLS: u32 = 24;
 /// The first level at which token buckets refill exactly, a full store evicts its newest counters, a
 /// closed total is final, and history, events and the IDs of top-ups are kept by time.
 pub const LEVEL_OF_SAFE_COUNTING: u32 = 24;
+
+/// The first level at which a secret of an API key can have a hash under each of several peppers.
+pub const LEVEL_OF_REHASHED_KEYS: u32 = 24;
