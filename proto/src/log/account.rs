@@ -36,10 +36,9 @@ pub struct JournalRecord {
 }
 
 /// How a journal records a top-up.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopUpRecords {
     /// With all earlier ones of its counter, as feature levels below 24 require.
-    #[default]
     WholeList,
     /// By itself.
     Single,

@@ -198,8 +198,10 @@ pub(super) fn start_single_node(
                 ))
             });
     let node = node.context("node.data_dir");
-    if let Ok((_, Some(stored))) = &node {
-        stored.use_level(config.feature_level_max.unwrap_or(tollgate_raft::meta::LEVEL_MAX));
+    if let Ok((_, Some(stored))) = &node
+        && let Some(level) = config.feature_level_max
+    {
+        stored.hold_at_level(level);
     }
     listener.into_iter().for_each(StartupListener::close);
     node

@@ -82,3 +82,15 @@ fn errors_name_their_variable() {
     assert_eq!(faulty(member(&[(SECRET_FILE, "")])), [SECRET]);
     assert_eq!(faulty(config(&[(NODE, "a")])), [NODE]);
 }
+
+#[test]
+fn hidden_limits_are_not_skipped_silently() {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir(root.path().join("config")).unwrap();
+    std::fs::write(root.path().join("config/.gitkeep"), "").unwrap();
+    let root_variable = ("RUNTIME_ROOT", root.path().to_str().unwrap());
+    assert!(config(&[root_variable]).is_ok());
+    std::fs::write(root.path().join("config/.api.yaml"), "domain: api").unwrap();
+    assert_eq!(faulty(config(&[root_variable])), ["RUNTIME_IGNOREDOTFILES"]);
+    assert!(config(&[root_variable, ("RUNTIME_IGNOREDOTFILES", "true")]).is_ok());
+}

@@ -77,8 +77,7 @@ fn health(vars: &mut EnvReader<'_>, is_xds: bool) -> HealthPolicy {
 }
 
 fn source(vars: &mut EnvReader<'_>, config: &mut Config) -> Option<xds::Settings> {
-    // Read for its errors: here, either value is the same.
-    vars.boolean("RUNTIME_IGNOREDOTFILES");
+    let ignores_hidden = vars.boolean("RUNTIME_IGNOREDOTFILES") == Some(true);
     let has_siblings = vars.boolean("RUNTIME_WATCH_ROOT").unwrap_or(true);
     match vars.text("CONFIG_TYPE").as_deref() {
         None | Some("FILE") => {}
@@ -98,6 +97,13 @@ fn source(vars: &mut EnvReader<'_>, config: &mut Config) -> Option<xds::Settings
     // Without a directory name there is no prefix to match siblings by.
     let is_named = !parts[2].trim_matches('/').is_empty();
     let files = if is_named { ratelimit::runtime_source(dir, has_siblings) } else { dir };
+    if !ignores_hidden && let Some(file) = ratelimit::hidden_file(&files) {
+        vars.refuse(
+            "RUNTIME_IGNOREDOTFILES",
+            format!("envoyproxy/ratelimit would load `{}`, but Tollgate skips it", file.display()),
+            "remove the dot from the file's name, or set `RUNTIME_IGNOREDOTFILES=true`",
+        );
+    }
     config.ratelimit_files = vec![files];
     None
 }

@@ -220,7 +220,10 @@ const CONFIGURATION: &[Variable] = &[
     variable(
         "RUNTIME_IGNOREDOTFILES",
         "false",
-        Honoured("files whose names start with a dot are always skipped, whatever the value"),
+        Honoured(
+            "files whose names start with a dot are skipped; without `true`, such a YAML file \
+             stops the start",
+        ),
     ),
     variable(
         "RUNTIME_WATCH_ROOT",

@@ -50,6 +50,20 @@ pub fn dirs(source: &Path) -> Vec<PathBuf> {
     layout(source).map_or_else(|| vec![source.to_owned()], |layout| layout.dirs())
 }
 
+/// A YAML file in the directories of `source` that is skipped because its name starts with a dot.
+pub(crate) fn hidden_file(source: &Path) -> Option<PathBuf> {
+    for dir in dirs(source) {
+        for entry in fs::read_dir(dir).into_iter().flatten().flatten().take(FILES_MAX) {
+            let path = entry.path();
+            let is_yaml = path.extension().is_some_and(|it| it == "yaml" || it == "yml");
+            if is_yaml && !is_included(&entry.file_name(), "") && path.is_file() {
+                return Some(path);
+            }
+        }
+    }
+    None
+}
+
 /// Whether `name` matches the last component of a source, which may end in `*`.
 pub fn matches_name(pattern: &OsStr, name: &OsStr) -> bool {
     let prefix = pattern.as_encoded_bytes().strip_suffix(b"*");

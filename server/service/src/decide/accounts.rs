@@ -38,9 +38,14 @@ impl Decider {
         }
         if active.has_long_term {
             active.apply_calendars(plan, self.ledger.now().epoch, self.room.has_spare());
-            plan.operations
-                .iter_mut()
-                .for_each(|operation| self.room.admit(operation, &self.ledger));
+            let precedes_level_24 = self.ledger.precedes_level_24();
+            for operation in &mut plan.operations {
+                self.room.admit(operation, &self.ledger);
+                // A cluster's ledger does the same for every command.
+                if precedes_level_24 && operation.quota.is_durable() {
+                    operation.quota.legacy.precedes_level_24 = true;
+                }
+            }
         }
     }
 

@@ -46,6 +46,7 @@ pub(in crate::ledger) struct Journal {
     writer: Mutex<Writer>,
     /// From a failed write until the end of the next compaction.
     has_fault: AtomicBool,
+    pub(super) precedes_level_24: AtomicBool,
     tails: Mutex<TailWatch>,
 }
 
@@ -82,6 +83,7 @@ impl Journal {
             records_dir: files.data_dir.join(RECORDS_DIR),
             writer: Mutex::new(Writer { end, ..Writer::default() }),
             has_fault: AtomicBool::new(false),
+            precedes_level_24: AtomicBool::new(false),
             tails: Mutex::default(),
         };
         let started = match only_file.filter(|file| file.written.bytes > 0) {
@@ -124,11 +126,6 @@ impl Journal {
                 });
             }
         });
-    }
-
-    /// Sets how the next top-ups are written.
-    pub(super) fn record_top_ups(&self, top_ups: TopUpRecords) {
-        self.writer.lock().top_ups = top_ups;
     }
 
     /// Flushes the changes so far to the disk, and returns whether that has worked. It leaves the
@@ -349,7 +346,11 @@ impl Journal {
         let writer = &mut *self.writer.lock();
         writer.buffer.clear();
         let is_base_synced = writer.end.previous.synced == writer.end.previous.written;
-        write(&mut writer.buffer, Partial { is_base_synced, top_ups: writer.top_ups });
+        let top_ups = match self.precedes_level_24.load(Ordering::Relaxed) {
+            true => TopUpRecords::WholeList,
+            false => TopUpRecords::Single,
+        };
+        write(&mut writer.buffer, Partial { is_base_synced, top_ups });
         if let Err(error) = writer.write_buffer() {
             self.fail(writer, &error);
         }

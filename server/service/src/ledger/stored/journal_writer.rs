@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-use tollgate_proto::log::TopUpRecords;
 use tollgate_raft::durable::FileWatch;
 
 use super::end::JournalEnd;
@@ -24,7 +23,6 @@ pub(super) struct Writer {
     /// The file's bytes at the end of its compaction.
     pub(super) compacted: u64,
     pub(super) fault: Option<String>,
-    pub(super) top_ups: TopUpRecords,
     pub(super) buffer: Vec<u8>,
 }
 

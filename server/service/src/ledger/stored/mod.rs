@@ -28,7 +28,7 @@ mod tests;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -36,7 +36,6 @@ use std::time::Duration;
 use tollgate_core::key::KeySecret;
 use tollgate_core::store::{DurableCounter, Shard, ShardBounds};
 use tollgate_core::time::{Clock, LogClock, Wall};
-use tollgate_proto::log::TopUpRecords;
 use tollgate_raft::durable::{DirLock, SYNC_INTERVAL, Tolerance, create_dir_synced, write_atomic};
 use tollgate_raft::meta::LEVEL_OF_SAFE_COUNTING;
 
@@ -188,12 +187,11 @@ impl StoredCounters {
         self.ledger.secret
     }
 
-    /// Lets the files use the formats of this feature level, which earlier versions cannot read.
-    pub fn use_level(&self, level: u32) {
-        if let Some((_, journal)) = self.ledger.journal()
-            && level >= LEVEL_OF_SAFE_COUNTING
-        {
-            journal.record_top_ups(TopUpRecords::Single);
+    /// Keeps the durable counters in the forms of this feature level, so that the version which has it
+    /// can read them after a rollback.
+    pub fn hold_at_level(&self, level: u32) {
+        if let Some((_, journal)) = self.ledger.journal() {
+            journal.precedes_level_24.store(level < LEVEL_OF_SAFE_COUNTING, Ordering::Relaxed);
         }
     }
 
@@ -281,6 +279,11 @@ impl Ledger {
             true => Ok(()),
             false => Err(LedgerError::DiskFault),
         }
+    }
+
+    /// Whether this is a single node that is [held](StoredCounters::hold_at_level) below level 24.
+    pub(crate) fn precedes_level_24(&self) -> bool {
+        self.journal().is_some_and(|(_, journal)| journal.precedes_level_24.load(Ordering::Relaxed))
     }
 
     pub(crate) fn has_disk_fault(&self) -> bool {

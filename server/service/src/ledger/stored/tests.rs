@@ -137,7 +137,6 @@ async fn top_up_writes_only_itself() {
     // The second run follows a crash, and repeats every ID.
     for is_repeated in [false, true] {
         let node = Node::start(&dir, START, 1_000);
-        node.stored.use_level(LEVEL_OF_SAFE_COUNTING);
         let active = node.decider.snapshot();
         let plan = node.decider.plan(&active, &request, crate::snapshot::RecordUse::Quotas);
         for number in 1..=300 {
