@@ -28,6 +28,7 @@ use self::domains::Domains;
 pub(super) use self::ineffective::warn_of_bounds;
 pub(super) use self::keys::all_keys;
 pub(super) use self::rules::duplicate_domain;
+pub(crate) use self::sources::hidden_file;
 pub use self::sources::runtime_source;
 pub use self::sources::{dirs, matches_name};
 pub use self::xds_resource::{DomainResult, validate_resources};
