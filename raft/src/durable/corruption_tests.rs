@@ -177,3 +177,28 @@ async fn snapshot_deletes_covered_segments() {
     let again = open_in(std::sync::Arc::new(dir), &options(Durability::Disk), SEGMENT);
     assert_eq!(again.expect("whole").machine.applied(), Some(log_id(2, 999)));
 }
+
+#[tokio::test]
+async fn old_copy_over_a_later_run_is_refused() {
+    for durability in [Durability::Os, Durability::Disk] {
+        let dir = populated_dir().await;
+        let copy = dir.deep_clone();
+        let mut storage = dir.open(durability).expect("whole");
+        append(&mut storage, 80..81).await;
+        // The copy's `end` must not look like one that a power loss has left.
+        for seed in 0..20 {
+            let crashed = dir.deep_clone();
+            crashed.lose_power(seed);
+            assert!(
+                !matches!(crashed.open(durability), Err(RecoveryError::Mixed { .. })),
+                "{seed}"
+            );
+        }
+        drop(storage.log);
+        storage.maintenance.closed().await.expect("closed");
+        for name in copy.names() {
+            dir.put(&name, copy.content(&name));
+        }
+        assert!(matches!(dir.open(durability), Err(RecoveryError::Mixed { .. })));
+    }
+}

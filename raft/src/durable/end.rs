@@ -2,7 +2,9 @@
 //!
 //! A log that lost its last frames or files is a valid, shorter log, so only another file can show
 //! the loss. This one is rewritten in place after each write. It never claims more than the log
-//! has, so it needs no sync, and stays true if a version that ignores it continues the log.
+//! has, so a write needs no sync, and it stays true if a version that ignores it continues the log.
+//! It is synced before a run's first record, so that an old copy of it beside newer segments cannot
+//! pass for a crash.
 
 use std::fs::File;
 use std::io::Read;

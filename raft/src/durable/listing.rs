@@ -61,6 +61,26 @@ impl<'a> Listing<'a> {
         Ok(None)
     }
 
+    /// Fails if a segment has records that no crash can have hidden from `end`.
+    pub(super) fn check_one_run(&self, end: &LogEnd) -> Result<(), RecoveryError> {
+        for &number in &self.segments {
+            if number > end.written.segment
+                && self.header(number).is_ok_and(|header| header.is_announced)
+                && self.has_records(number)?
+            {
+                return Err(RecoveryError::Mixed { file: segment_name(number) });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether anything was written after a segment's header.
+    fn has_records(&self, number: u64) -> io::Result<bool> {
+        let file = self.read(number, HEADER_BYTES_MAX)?;
+        let FrameScan::Frame(_, next) = frame::scan(&file, number, 0) else { return Ok(false) };
+        Ok(file.iter().skip(next).any(|byte| *byte != 0))
+    }
+
     pub(super) fn header(&self, number: u64) -> Result<SegmentHeader, RecoveryError> {
         let file = self.read(number, HEADER_BYTES_MAX)?;
         let header = match frame::scan(&file, number, 0) {

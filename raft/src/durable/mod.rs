@@ -185,6 +185,15 @@ pub enum RecoveryError {
         /// The file's name.
         file: String,
     },
+    /// A segment was written after the file `end`.
+    #[error(
+        "file {file} is newer than file end, so the directory mixes two runs, as when an old copy \
+         is copied over newer files"
+    )]
+    Mixed {
+        /// The segment's name.
+        file: String,
+    },
     /// A file belongs to another group or cluster.
     #[error(
         "file {file} belongs to a different Raft group or cluster (group {}, cluster {})",

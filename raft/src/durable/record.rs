@@ -40,6 +40,8 @@ pub(super) struct SegmentHeader {
     pub(super) committed: Option<LogId>,
     /// Whether the writer kept the file `end`.
     pub(super) has_end: bool,
+    /// Whether that file names this segment on the disk before a record follows the header.
+    pub(super) is_announced: bool,
 }
 
 /// Entries and votes use the peer wire format.
@@ -81,6 +83,8 @@ pub(super) struct HeaderMessage {
     len: u64,
     #[prost(bool, tag = "8")]
     has_end: bool,
+    #[prost(bool, tag = "9")]
+    is_announced: bool,
 }
 
 impl LogRecord {
@@ -135,6 +139,7 @@ impl SegmentHeader {
             group: self.owner.group,
             len: self.len,
             has_end: self.has_end,
+            is_announced: self.is_announced,
             previous_end: self.previous_end,
             last: self.last.as_ref().map(codec::log_id),
             vote: self.vote.as_ref().map(codec::vote),
@@ -143,8 +148,17 @@ impl SegmentHeader {
     }
 
     pub(super) fn decode(body: Bytes) -> Option<Self> {
-        let HeaderMessage { cluster, group, previous_end, last, vote, committed, len, has_end } =
-            HeaderMessage::decode(body).ok()?;
+        let HeaderMessage {
+            cluster,
+            group,
+            previous_end,
+            last,
+            vote,
+            committed,
+            len,
+            has_end,
+            is_announced,
+        } = HeaderMessage::decode(body).ok()?;
         let vote = match vote {
             vote @ Some(_) => Some(codec::read_vote(vote).ok()?),
             None => None,
@@ -153,6 +167,7 @@ impl SegmentHeader {
             owner: GroupRef { cluster: ClusterId::from_bytes(&cluster)?, group },
             len,
             has_end,
+            is_announced,
             previous_end,
             last: last.map(codec::read_log_id),
             vote,

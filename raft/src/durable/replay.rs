@@ -47,6 +47,9 @@ pub(super) fn replay(
     if let Some(other) = expected.filter(|end| end.owner != owner) {
         return Err(RecoveryError::WrongOwner { file: LogEnd::FILE.into(), owner: other.owner });
     }
+    if let Some(end) = &expected {
+        files.check_one_run(end)?;
+    }
     let memory = MemoryLog::new(Arc::clone(clock), GroupState::read_stamp(owner.group));
     let (snapshot, machine) = newest_snapshot(files, owner, expected.and_then(|end| end.snapshot))?;
     memory.on_snapshot_installed(machine.applied(), machine.latest());

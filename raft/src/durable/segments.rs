@@ -255,6 +255,11 @@ impl Segments {
     /// Syncs the log and then its end, so that damage to it shows after a power loss too.
     pub(super) fn sync_with_end(&self) -> io::Result<()> {
         self.sync()?;
+        self.sync_end()
+    }
+
+    /// Returns when the file `end` is on the disk.
+    pub(super) fn sync_end(&self) -> io::Result<()> {
         self.is_end_unsynced.store(false, Ordering::Relaxed);
         self.end_file.sync()
     }

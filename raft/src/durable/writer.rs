@@ -71,6 +71,8 @@ pub(super) struct SegmentWriter {
     len: u64,
     /// Whether the segment has more than its header.
     has_records: bool,
+    /// Whether the file `end` has yet to name the segment on the disk, as its header promises.
+    must_announce: bool,
     frames: Vec<u8>,
 }
 
@@ -97,6 +99,7 @@ impl SegmentWriter {
             checksum: 0,
             len: 0,
             has_records: false,
+            must_announce: false,
             frames,
         };
         writer.encode(first.into_iter().map(|record| (record, None)))?;
@@ -148,6 +151,11 @@ impl SegmentWriter {
             // A frame's checksum covers its offset.
             self.encode(records.clone())?;
         }
+        if self.must_announce {
+            self.set_written(self.at, self.checksum)?;
+            self.segments.sync_end()?;
+            self.must_announce = false;
+        }
         if let Some(file) = &self.file {
             file.write_at(&self.frames, self.at)?;
             if self.options.is_synced {
@@ -189,8 +197,20 @@ impl SegmentWriter {
         let allowed = self.segments.segment_bytes_max.load(Ordering::Relaxed);
         let usual = usual.min(allowed).next_multiple_of(HEADER_BYTES_MAX);
         let len = (HEADER_BYTES_MAX + capacity).next_multiple_of(usual);
-        let header =
-            SegmentHeader { owner, len, previous_end: at, last, vote, committed, has_end: true };
+        // Until the start has ended, the identity still says that the last run synced everything.
+        let must_sync = self.options.is_synced || self.file.is_none();
+        // That includes each run's first segment, so an `end` of an earlier run always shows.
+        let is_announced = must_sync && first.is_none();
+        let header = SegmentHeader {
+            owner,
+            len,
+            previous_end: at,
+            last,
+            vote,
+            committed,
+            has_end: true,
+            is_announced,
+        };
         let mut frames = Vec::new();
         frame::push(&mut frames, number, 0, 0, &header.to_message())?;
         if let Some(record) = first {
@@ -203,8 +223,6 @@ impl SegmentWriter {
         let file = dir.create(&temp)?;
         file.set_len(len)?;
         file.write_at(&frames, 0)?;
-        // Until the start has ended, the identity still says that the last run synced everything.
-        let must_sync = self.options.is_synced || self.file.is_none();
         if must_sync {
             file.sync()?;
         }
@@ -218,6 +236,7 @@ impl SegmentWriter {
         self.segments.add(Segment { number, last, bytes, checksum: Some(self.checksum), unsynced });
         (self.number, self.file, self.at, self.len) = (number, Some(file), bytes, len);
         self.has_records = false;
+        self.must_announce = is_announced;
         self.set_written(bytes, self.checksum)
     }
 

@@ -152,3 +152,21 @@ fn saved_counters_of_another_run_are_dropped() {
     fs::write(path(&dir, "saved"), older).unwrap();
     assert!(!open(&dir).unwrap().stored.is_restored);
 }
+
+#[test]
+fn old_copy_over_a_newer_journal_is_refused() {
+    let (dir, _) = killed();
+    let names = ["end", "newest", "journal-1", "../groups/0/counters-end"];
+    let copy = names.map(|name| fs::read(path(&dir, name)).unwrap());
+    assert_eq!(open(&dir).unwrap().hit("monthly", "acme"), 95);
+    let newest = fs::read(path(&dir, "newest")).unwrap();
+    for (name, bytes) in names.into_iter().zip(copy) {
+        fs::write(path(&dir, name), bytes).unwrap();
+    }
+    let error = open(&dir).err().unwrap().to_string();
+    assert!(error.contains("counters/journal-2") && error.contains("two runs"), "{error}");
+
+    // A power loss can leave the other files just so.
+    fs::write(path(&dir, "newest"), newest).unwrap();
+    assert_eq!(open(&dir).unwrap().hit("monthly", "acme"), 94);
+}

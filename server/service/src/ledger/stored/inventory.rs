@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tollgate_core::time::Clock;
-use tollgate_raft::durable::{LogEnd, RecoveryError, stored_level};
+use tollgate_raft::durable::{LogEnd, RecoveryError, stored_level, write_atomic};
 use tollgate_raft::meta::LEVEL_OF_CUSTOMERS;
 
 use super::end::{END, END_COPY, JournalEnd, RECORDS_DIR};
@@ -16,6 +16,9 @@ use super::{StoredCounters, frames, in_file};
 pub(super) const SECRET: &str = "secret";
 
 const JOURNAL_PREFIX: &str = "journal-";
+
+/// The file with the number of the last journal file that was begun.
+const NEWEST: &str = "newest";
 
 /// More than `secret` or `end` has.
 const SMALL_BYTES_MAX: u64 = 512;
@@ -44,6 +47,7 @@ impl Inventory {
             Self { data_dir, dir, secret: None, end: None, journals, losses: Vec::new() };
         files.read_ends()?;
         files.read_secret()?;
+        files.check_one_run()?;
         files.check_journals();
         Ok(files)
     }
@@ -166,6 +170,28 @@ impl Inventory {
         file.is_ok_and(|file| file.len() <= frames::MAGIC.len() as u64)
     }
 
+    /// Checks that no journal file is newer than an old copy that has replaced the other files.
+    fn check_one_run(&mut self) -> io::Result<()> {
+        let path = self.dir.join(NEWEST);
+        let Some(end) = self.end else { return Ok(()) };
+        let text = read_small(&path)?.unwrap_or_default();
+        let Ok(newest) = String::from_utf8_lossy(&text).parse::<u64>() else { return Ok(()) };
+        // A version that does not keep that file has run since.
+        if newest < end.current.number || !self.journals.contains(&end.current.number) {
+            return Ok(());
+        }
+        let later = self.journals.iter().find(|&&it| it > newest && !self.is_empty(it));
+        if let Some(&number) = later {
+            let what = format!(
+                "is newer than {}, so the directory mixes two runs, as when an old copy is copied \
+                 over newer files",
+                self.dir.join(END).display()
+            );
+            self.report(&journal_path(&self.dir, number), what);
+        }
+        Ok(())
+    }
+
     fn check_journals(&mut self) {
         let Some(end) = self.end else {
             if self.secret.is_some() && self.journals.is_empty() {
@@ -190,6 +216,11 @@ impl Inventory {
             self.journals.retain(|number| needed.contains(number) || *number > end.current.number);
         }
     }
+}
+
+/// Notes a journal file before it exists. A crash can leave `end` behind that file, but not this note.
+pub(super) fn announce_journal(dir: &Path, number: u64) -> io::Result<()> {
+    write_atomic(dir, NEWEST, number.to_string().as_bytes())
 }
 
 pub(super) fn journal_path(dir: &Path, number: u64) -> PathBuf {

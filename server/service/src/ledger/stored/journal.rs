@@ -20,7 +20,7 @@ use tollgate_runtime::private_fs;
 
 use super::end::{END, END_COPY, FileEnd, JournalEnd, RECORDS_DIR, RecordsEnd, this_boot};
 use super::frames::{self, Extent};
-use super::inventory::{Inventory, journal_path, list_journals};
+use super::inventory::{Inventory, announce_journal, journal_path, list_journals};
 use crate::events::{self, log};
 use crate::ledger::LocalLedger;
 
@@ -299,6 +299,7 @@ impl Journal {
         // A lost file may come back, and must not pass for a newer one.
         let current = self.writer.lock().end.current.number;
         let number = list_journals(&self.dir)?.into_iter().fold(current, u64::max) + 1;
+        announce_journal(&self.dir, number)?;
         let mut file = private_fs::create(&self.dir.join(PARTIAL_NAME))?;
         file.write_all(&frames::MAGIC)?;
         file.sync_data()?;

@@ -6,6 +6,7 @@
 //! counters/saved       all other counters, between an orderly stop and the next start
 //! counters/keys-N      the idempotency keys of the last seconds
 //! counters/end         what those files hold at least
+//! counters/newest      the number of the last journal file that was begun
 //! groups/0/counters-end  a recent copy of it
 //! ```
 
