@@ -15,7 +15,7 @@ pub(crate) struct StoredLogs {
     pub(crate) logs: Vec<StoredLog>,
     /// The damaged or missing file of each group that has one.
     pub(crate) damage: BTreeMap<GroupId, String>,
-    /// Whether the node keeps counters on disk.
+    /// Whether the node keeps counters on disk, and so did an earlier incarnation that awaits repair.
     pub(crate) is_durable: bool,
     /// Whether the node is about to recover groups, so that no other may.
     pub(crate) is_recovering: bool,

@@ -31,6 +31,8 @@ pub(super) struct PreviousLogs {
     damage: BTreeMap<GroupId, String>,
     /// Whether other members may have stored groups of which this one has no replica.
     has_layout: bool,
+    /// Whether its counters were in memory.
+    was_in_memory: bool,
     positions: Positions,
 }
 
@@ -67,6 +69,7 @@ impl NodeInner {
         let known = identity.as_ref().ok();
         let mut found = PreviousLogs {
             cluster: known.map(|it| it.cluster),
+            was_in_memory: known.is_some_and(|it| it.durability == Durability::Memory),
             positions: read_positions(&dir),
             dir,
             ..PreviousLogs::default()
@@ -247,6 +250,10 @@ impl NodeInner {
                 stored.has_counters |= one.has_layout && stored.is_durable
                     || one.logs.iter().any(|log| log.group != META_GROUP && log.last.is_some());
             }
+        }
+        // After a change of the durability, the counters that it lacks were never on its disk.
+        if previous.last().is_some_and(|it| it.was_in_memory) {
+            stored.is_durable = false;
         }
         stored
     }

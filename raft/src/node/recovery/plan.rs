@@ -75,9 +75,12 @@ impl Survey<'_> {
             return Plan::Wait(holders.union(&voters).filter(is_silent).cloned().collect());
         }
         let log_of = |id| self.logs().map(|(_, log)| log).find(|log| log.complete_for == Some(id));
-        // A member that keeps its counters in memory may return empty.
-        let is_durable = self.has_records
-            || holders.iter().filter_map(|name| self.stored(name)).any(|it| it.is_durable);
+        // A member that kept its counters in memory may return empty, also while others store them.
+        let is_any_durable =
+            holders.iter().filter_map(|name| self.stored(name)).any(|it| it.is_durable);
+        let is_durable = |name: &str| {
+            self.has_records || self.stored(name).map_or(is_any_durable, |it| it.is_durable)
+        };
         // A recovery names its voters before they have logs, and one may restart in between.
         let is_interrupted =
             best.is_some_and(|(_, log)| log.is_unsent_recovery && log.complete_for.is_some());
@@ -85,7 +88,8 @@ impl Survey<'_> {
             let name = name_of(members, id);
             let has_older_log = self.logs().any(|(of, log)| of == name && log.last.is_some());
             let never_joined = is_interrupted && has_older_log;
-            log_of(id).is_none() && (self.damage(name).is_some() || is_durable && !never_joined)
+            log_of(id).is_none()
+                && (self.damage(name).is_some() || is_durable(name) && !never_joined)
         };
         if is_any_majority(members, is_lost) {
             let lost = members.voter_ids().filter(|id| is_lost(*id));

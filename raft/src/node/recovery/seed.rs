@@ -78,7 +78,7 @@ pub(super) async fn install(
     replica.wait_applied(seed.id.index).await;
     let loss = match (seed.is_complete, node.is_durable()) {
         (true, _) => "nothing is lost",
-        (false, true) => "the last second of writes before the power loss may be lost",
+        (false, true) => "what the restarted members had not synced to disk may be lost",
         (false, false) => "what only the restarted members had in memory is lost",
     };
     log!(

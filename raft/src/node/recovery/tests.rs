@@ -1,10 +1,12 @@
 //! Recoveries of three nodes, and the cases in which they must wait. `sim` has the power losses.
 
+use std::cell::Cell;
 use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::durable::Durability;
 use crate::meta::{Precondition, RecordWrite};
 use crate::node::Phase;
 use crate::node::auto_join_tests::{FIVE, joining_options};
@@ -136,6 +138,31 @@ fn survivor_in_memory_keeps_the_records() {
 }
 
 #[test]
+fn outage_during_a_change_of_durability_needs_no_operator() {
+    for (seed, after) in [(64, Durability::Memory), (65, Durability::Os)] {
+        let dir = Rc::new(tempfile::tempdir().unwrap());
+        let durable = durable_options(&dir);
+        let of_others = Rc::new(Cell::new(Durability::Memory));
+        let durability = Rc::clone(&of_others);
+        let options = move |name: &str| {
+            let mut options = durable(name);
+            if name != "a" {
+                options.data.as_mut().unwrap().durability = durability.get();
+            }
+            options
+        };
+        simulate(seed, options, move |nodes| async move {
+            nodes.wait_members(&NAMES).await;
+            put(&nodes, "a").await;
+            crash(&nodes, &NAMES).await;
+            of_others.set(after);
+            start(&nodes, &NAMES);
+            all_have_record(&nodes).await;
+        });
+    }
+}
+
+#[test]
 fn damaged_majority_stops_only_its_group() {
     for (seed, group) in [(53, 0), (54, 1)] {
         let dir = Rc::new(tempfile::tempdir().unwrap());
@@ -236,7 +263,7 @@ fn records_of_a_minority_are_refused() {
     let durable = durable_options(&dir);
     let in_memory = move |name: &str| {
         let mut options = durable(name);
-        options.data.as_mut().unwrap().durability = crate::durable::Durability::Memory;
+        options.data.as_mut().unwrap().durability = Durability::Memory;
         options
     };
     simulate(57, in_memory, |nodes| async move {
