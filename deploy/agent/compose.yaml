@@ -15,6 +15,10 @@ services:
     <<: *tollgate
     build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {DIST_OPTIONS: --fast}}
     command: [serve, --config, /etc/tollgate/tollgate.yaml]
+    volumes:
+      - ./tollgate.yaml:/etc/tollgate/tollgate.yaml:ro
+      - data:/var/lib/tollgate
+      - marks:/var/lib/tollgate-marks
 
   agent:
     <<: *tollgate
@@ -49,3 +53,8 @@ services:
   api:
     image: docker.io/library/caddy:2.11.2-alpine
     command: [caddy, respond, --listen, ":8080", "the API"]
+
+volumes:
+  data:
+  # Keeps the node from starting empty if the other volume is lost.
+  marks:

@@ -4,7 +4,6 @@ name: tollgate
 x-node: &node
   image: tollgate:0.2.0
   command: [serve, --config, /etc/tollgate/cluster.yaml]
-  volumes: ["./cluster.yaml:/etc/tollgate/cluster.yaml:ro"]
   secrets: [cluster.secret]
   tmpfs: ["/run/tollgate:uid=65532,gid=65532,mode=0700"]
   read_only: true
@@ -20,12 +19,24 @@ services:
     # Only this service builds the image, because concurrent builds of one tag conflict.
     build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {DIST_OPTIONS: --fast}}
     environment: {TOLLGATE_NODE: a}
+    volumes:
+      - ./cluster.yaml:/etc/tollgate/cluster.yaml:ro
+      - data-a:/var/lib/tollgate
+      - marks:/var/lib/tollgate-marks
   tollgate-b:
     <<: *node
     environment: {TOLLGATE_NODE: b}
+    volumes:
+      - ./cluster.yaml:/etc/tollgate/cluster.yaml:ro
+      - data-b:/var/lib/tollgate
+      - marks:/var/lib/tollgate-marks
   tollgate-c:
     <<: *node
     environment: {TOLLGATE_NODE: c}
+    volumes:
+      - ./cluster.yaml:/etc/tollgate/cluster.yaml:ro
+      - data-c:/var/lib/tollgate
+      - marks:/var/lib/tollgate-marks
 
   envoy:
     image: docker.io/envoyproxy/envoy:v1.40.2
@@ -60,6 +71,13 @@ services:
   api:
     image: docker.io/library/caddy:2.11.2-alpine
     command: [caddy, respond, --listen, ":8080", "the API"]
+
+volumes:
+  data-a:
+  data-b:
+  data-c:
+  # Keeps the cluster from starting empty if the other volumes are lost.
+  marks:
 
 secrets:
   cluster.secret: {file: ./cluster.secret}

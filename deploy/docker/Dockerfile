@@ -4,7 +4,8 @@
 #   docker build -t tollgate -f deploy/docker/Dockerfile .
 #   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 127.0.0.1:8000:8000 -p 127.0.0.1:8080:8080 -p 127.0.0.1:6070:6070 tollgate
 #
-# The container's arguments are passed to `tollgate`. Without arguments, it runs the demo.
+# The container's arguments are passed to `tollgate`. Without arguments, it runs the demo. `serve`
+# needs a volume for its data, such as `-v tollgate:/var/lib/tollgate`.
 #
 # With Podman, build with `--format docker` to keep the health check, and run without `--tmpfs`.
 #
@@ -31,12 +32,16 @@ RUN cargo --locked xtask dist $DIST_OPTIONS --only image --out /dist && mv /dist
 # `cargo xtask dist` derives target/dist/image/Dockerfile from this stage.
 FROM scratch
 COPY --from=build /image/rootfs/ /
-# Tollgate writes only to these directories: one for the admin socket, one for `cluster.data_dir`.
+# Tollgate writes only to these directories: for the admin socket, the data, and the data's mark.
 COPY --from=build --chown=65532:65532 /image/empty /run/tollgate
 COPY --from=build --chown=65532:65532 /image/empty /var/lib/tollgate
+COPY --from=build --chown=65532:65532 /image/empty /var/lib/tollgate-marks
 USER 65532:65532
 # By default the demo listens on loopback, which is unreachable from outside the container.
+# There is no `VOLUME`: the next container would get another one, and start empty without a word.
 ENV PATH=/usr/bin TOLLGATE_ADMIN_SOCKET=/run/tollgate/admin.sock \
+    STATE_DIRECTORY=/var/lib/tollgate TOLLGATE_MARK_DIR=/var/lib/tollgate-marks \
+    TOLLGATE_REQUIRE_VOLUME=true \
     TOLLGATE_DECIDE_ADDRESS=[::] TOLLGATE_HTTP_ADDRESS=[::] TOLLGATE_EDGE_ADDRESS=[::] \
     TOLLGATE_ADMIN_ADDRESS=[::]
 EXPOSE 8000 8081 8080 6070 7600

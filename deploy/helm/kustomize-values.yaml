@@ -2,6 +2,7 @@
 omitInstanceLabel: true
 restartOnChange: false
 checkJob: false
+persistence: {mark: false}
 test: {enabled: false}
 secret: {existingSecret: tollgate-cluster, pepper: false}
 resources: {requests: {cpu: "1"}}

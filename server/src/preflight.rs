@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustix::fs::{Access, access};
+use tollgate_config::state_dir::StateDirs;
 use tollgate_config::{Config, HostProblem, LogTarget};
 use tollgate_core::time::{Clock, NANOS_PER_SECOND};
 use tollgate_listen::budget::MemoryBudget;
@@ -38,10 +39,23 @@ pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
     let otlp = tollgate_otlp::Settings::from_env();
     let cas = tollgate_listen::tls::DefaultCas::from_variables(std::env::var_os);
     let variables = otlp.warnings.into_iter().chain(cas.warnings).map(|warning| (None, warning));
-    let mut problems = inspect_paths_and_addresses(config);
+    let mut problems = inspect_paths_and_addresses(&with_default_dir(config));
     let others = tokens.into_iter().chain(expired).chain(variables);
     problems.extend(others.map(|(key, message)| HostProblem { key, message }));
     problems
+}
+
+/// The configuration as a node would use it, unless it is written for edges or agents.
+fn with_default_dir(config: &Config) -> Config {
+    let mut config = config.clone();
+    let calls_nodes =
+        config.authorization.table.decided_by.is_some() || !config.agent.nodes.endpoints.is_empty();
+    if !calls_nodes
+        && let Some(default) = StateDirs::from_variables(std::env::var_os).default_dir(&config)
+    {
+        config.store_by_default_in(&default.root);
+    }
+    config
 }
 
 /// The part of [`inspect_host`] for a running process, which watches its tokens and certificates.

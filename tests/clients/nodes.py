@@ -105,7 +105,12 @@ class Nodes:
 
     def _env(self, name: str) -> dict[str, str]:
         socket = self._sandbox.folder / f"{name}.sock"
-        return {"TOLLGATE_ADMIN_SOCKET": str(socket), "CLUSTER_SECRET": self._cluster_secret}
+        return {
+            "TOLLGATE_ADMIN_SOCKET": str(socket),
+            "STATE_DIRECTORY": str(self._sandbox.folder / f"state-{name}"),
+            "TOLLGATE_MARK_DIR": str(self._sandbox.folder / "marks"),
+            "CLUSTER_SECRET": self._cluster_secret,
+        }
 
     def _start(self, name: str) -> None:
         command = [str(self._binary), "serve", "--config", f"{name}.yaml"]

@@ -49,7 +49,7 @@ PATHS = """\
 /usr/share/bash-completion/completions/tollgate /usr/share/zsh/site-functions/_tollgate
 /usr/share/fish/vendor_completions.d/tollgate.fish /usr/lib/sysusers.d/tollgate.conf
 /etc/systemd/system/tollgate* /etc/systemd/system/*.wants/tollgate* /run/systemd/system/tollgate*
-/var/lib/tollgate /var/lib/tollgate-e2e-*
+/var/lib/tollgate /var/lib/tollgate-marks /var/lib/tollgate-e2e-*
 """.replace("\n", " ")
 
 FIND_TOLLGATE = f"""
@@ -94,7 +94,7 @@ cat >e2e.conf <<END
 NetworkNamespacePath=/run/netns/tollgate-e2e-%i
 BindReadOnlyPaths=$PWD/hosts:/etc/hosts
 StateDirectory=
-StateDirectory=tollgate-e2e-%i
+StateDirectory=tollgate-e2e-%i tollgate-marks
 BindPaths=/var/lib/tollgate-e2e-%i:/var/lib/tollgate
 END
 systemctl daemon-reload

@@ -12,6 +12,7 @@ use serde_json::Value;
 const BINARY_VARIABLE: &str = "TOLLGATE_BIN";
 
 /// The only variables a child inherits; others could make a test's outcome depend on the machine.
+/// Without `HOME`, a node's default data directory lies beside its file, in the test's own folder.
 const INHERITED_VARIABLES: [&str; 3] = ["PATH", "RUST_BACKTRACE", "LLVM_PROFILE_FILE"];
 
 /// A command for the binary under test, without arguments and with a bare environment.

@@ -45,7 +45,8 @@ pub const TLS_KEY: &str = "  tls: ";
 #[derive(Default)]
 #[expect(missing_debug_implementations, reason = "an authority holds a key")]
 pub struct ClusterOptions<'a> {
-    /// Keys of the section `cluster` beside its members, a line each.
+    /// Keys of the section `cluster` beside its members, a line each. Without `data_dir` or
+    /// `durability` among them, the nodes store nothing.
     pub keys: &'a str,
     /// The text of the rate-limit file.
     pub limits: &'a str,

@@ -14,6 +14,9 @@ use crate::network::LinkEndpoint;
 /// machine. The options' keys may override them.
 const LINKED_TIMERS: &str = "  heartbeat_interval: 60ms\n  election_timeout: 300ms\n";
 
+/// Unless the options' keys say how to store, a node that starts again is a new and empty member.
+const NO_STORAGE: &str = "  data_dir: \"off\"\n";
+
 const SECRET_FILE: &str = "cluster.secret";
 const LIMITS_FILE: &str = "limits.yaml";
 
@@ -41,6 +44,8 @@ pub(crate) fn write_files(
     }
     let has_timers = !has_links || keys.contains("election_timeout:");
     let timers = if has_timers { "" } else { LINKED_TIMERS };
+    let has_storage = keys.contains("data_dir:") || keys.contains("durability:");
+    let storage = if has_storage { "" } else { NO_STORAGE };
     let http_keys = options.http_keys;
     let workers = options.workers.max(1);
     for (index, (name, listen_addr)) in own.into_iter().enumerate() {
@@ -62,7 +67,7 @@ pub(crate) fn write_files(
             "node: {{workers: {workers}, shutdown_delay: 0s}}\n\
              listeners:\n  grpc: {{address: \"{decide}\"{decide_keys}}}\n  http: {{address: \"{http}\"{http_keys}}}\n  \
              admin: {{address: \"127.0.0.1:0\"}}\n{listeners}\
-             cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{keys}  members:\n{members}\
+             cluster:\n  secret: \"${{file:{SECRET_FILE}}}\"\n  listen: \"{listen_addr}\"\n{more}{timers}{storage}{keys}  members:\n{members}\
              ratelimit_files: [\"{LIMITS_FILE}\"]\ntelemetry: {{log_format: json}}\n{sections}\n"
         );
         fs::write(config_file(dir, name), config)?;

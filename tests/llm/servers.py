@@ -46,6 +46,8 @@ class Servers(ExitStack):
         self.folder = folder
         self.environment = {k: v for k, v in os.environ.items() if not k.startswith("TOLLGATE_")}
         self.environment["TOLLGATE_ADMIN_SOCKET"] = str(folder / "admin.sock")
+        self.environment["STATE_DIRECTORY"] = str(folder / "state")
+        self.environment["TOLLGATE_MARK_DIR"] = str(folder / "marks")
 
     def start(self, command: list[str], port: int) -> None:
         log = self.folder / f"{Path(command[0]).name}-{port}.log"

@@ -1,4 +1,4 @@
-# `cluster`, or `single` for one node. Changing the mode starts with empty counters and no API keys.
+# `cluster`, or `single` for one node. To change the mode, see docs/operations/backup.md.
 mode: cluster
 # Members of the cluster: 3 to 5, or up to 15 with `config.cluster.replicas`.
 replicas: 3
@@ -53,6 +53,9 @@ persistence:
   # Default: the cluster's default StorageClass. Kubernetes allows no later change of these two.
   storageClass: ""
   size: 10Gi
+  # Once a pod is ready, a Job creates the Secret RELEASE-mark. While that exists, nodes that have
+  # lost all their volumes refuse to start empty. See docs/operations/data.md.
+  mark: true
 # A backup or a data directory in the first pod. Runs only that pod, which restores it once. See
 # docs/operations/backup.md.
 recoverFrom: ""

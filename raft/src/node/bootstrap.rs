@@ -236,7 +236,7 @@ fn choose_action(
         true => next_unlisted_action(local, responses),
         false => next_action(local, responses),
     };
-    let lacks_data = node.options.requires_data && node.state.lock().inherited.is_none();
+    let lacks_data = node.options.requires_data.is_some() && node.state.lock().inherited.is_none();
     if !matches!(action, BootstrapAction::Join { .. })
         && let Err(reason) = refuse_outdated_peers(node)
     {

@@ -5,6 +5,7 @@
 //! *fences* a cluster that has begun already: Raft runs on, but no member decides or reports.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -188,10 +189,11 @@ impl NodeInner {
 
     /// Refuses a bootstrap without inherited state if the operator or an unlisted member knows of data.
     pub(super) fn check_empty_bootstrap(&self) -> Result<(), String> {
-        if self.options.requires_data {
-            return Err("`node.require_data` is set, but no listed member has data; mount their \
-                 volumes, restore a backup with `tollgate serve --recover-from FILE`, or remove the \
-                 setting to start empty".into());
+        if let Some(requirement) = &self.options.requires_data {
+            let data = self.options.data.as_ref();
+            let root = data.and_then(|data| data.dir.parent()).unwrap_or(Path::new(""));
+            let finding = format!("no listed member has data in {}", root.display());
+            return Err(requirement.refusal(finding));
         }
         let (unlisted, _) = self.claimants(None);
         if unlisted.is_empty() {

@@ -104,7 +104,7 @@ pub(super) fn options(name: &str) -> NodeOptions {
         preferred_leaders: Vec::new(),
         data: None,
         recover_from: None,
-        requires_data: false,
+        requires_data: None,
         level_max: None,
     }
 }

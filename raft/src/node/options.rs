@@ -11,6 +11,7 @@ use super::auto_join::AutoJoin;
 use super::data_dir::DataOptions;
 use super::restore::Recovery;
 use super::settings::Settings;
+use crate::durable::DataRequirement;
 use crate::group::GroupId;
 use crate::machine::{ApplyWatcher, configure};
 use crate::meta::{GROUPS_MAX, LEVEL_FLOOR, LEVEL_MAX, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
@@ -48,8 +49,8 @@ pub struct NodeOptions {
     pub preferred_leaders: Vec<String>,
     /// Where the node persists state; `None` keeps everything in memory.
     pub data: Option<DataOptions>,
-    /// Whether this node takes no part in the bootstrap of an empty cluster.
-    pub requires_data: bool,
+    /// Why this node takes no part in the bootstrap of an empty cluster.
+    pub requires_data: Option<DataRequirement>,
     /// The newest feature level that this node agrees to; all that it knows, if absent.
     pub level_max: Option<u32>,
     /// A backup to restore as a new cluster, initially of this node only.

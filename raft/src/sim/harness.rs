@@ -283,7 +283,7 @@ impl Harness {
             preferred_leaders: Vec::new(),
             data: Some(self.hosts[host].disk.data()),
             recover_from: None,
-            requires_data: false,
+            requires_data: None,
             level_max: None,
         }
     }

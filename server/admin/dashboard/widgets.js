@@ -197,13 +197,7 @@ export function isOver(row) {
 
 /** Says that the node keeps these only in memory. @param {string} things */
 export function notStored(things) {
-  return [
-    `${things} are lost on restart. Set `,
-    code("node.data_dir"),
-    ", or ",
-    code("cluster.data_dir"),
-    " in a cluster.",
-  ];
+  return `${things} are lost on restart, because this node has no data directory.`;
 }
 
 /** Says how to get a role that the session lacks. @param {Context} context @param {string} role @param {string} actions */

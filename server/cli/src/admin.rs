@@ -45,9 +45,9 @@ Send the token as `Authorization: Bearer TOKEN`. It matches
 its public ID. The node stores only a SHA-256 hash of the secret.
 
 At most 1000 tokens are stored, including expired ones. To change a token,
-create another and revoke the old one; both may have the same name. Tokens
-survive a restart of all nodes only with `node.data_dir`, `cluster.data_dir` or
-`listeners.admin.tokens_file`.
+create another and revoke the old one; both may have the same name. A process
+without a data directory, such as a standalone edge, keeps tokens across a
+restart only with `listeners.admin.tokens_file`.
 
 Examples:
   tollgate admin token create --name grafana --role viewer
@@ -253,8 +253,8 @@ fn list(tokens: &Tokens, style: &Style) -> String {
     table.text(style, "No admin tokens")
 }
 
-const EPHEMERAL_NOTE: &str = "warning: admin tokens are lost on restart; to keep them, set \
-                              `node.data_dir`, `cluster.data_dir` or `listeners.admin.tokens_file`";
+const EPHEMERAL_NOTE: &str = "warning: admin tokens are lost on restart, because this process has no \
+                              data directory; to keep them, set `listeners.admin.tokens_file`";
 
 fn created_text(created: &TokenCreated, _: &Style) -> String {
     let verb = if created.dry_run { "Would create" } else { "Created" };

@@ -4,6 +4,7 @@
 //! at every rendering.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use http::StatusCode;
@@ -20,11 +21,21 @@ The Helm chart runs this command in a Job. Each value is 32 random bytes in
 hexadecimal, and is never printed. An existing Secret is neither read nor
 changed, so the pod's service account needs only `create` on `secrets`.
 
+With `--when-ready`, it waits two minutes for a ready pod, and otherwise
+succeeds without creating the Secret. That needs `get` on the StatefulSet. The
+chart uses such a Secret as the mark that its nodes have had data.
+
 The command finds the API server through `KUBERNETES_SERVICE_HOST` and
 `KUBERNETES_SERVICE_PORT`, which every pod has.
 
 Examples:
   tollgate create-secret tollgate-cluster --namespace tollgate --key pepper";
+
+/// The pause between two looks at a StatefulSet.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Looks at a StatefulSet. Helm gives a hook five minutes, and the Job's pod must start first.
+const POLLS_MAX: u32 = 120;
 
 /// Arguments of `tollgate create-secret`.
 #[derive(Debug, Args)]
@@ -39,6 +50,9 @@ pub(super) struct CreateSecretArgs {
     /// Key that gets a random value; repeatable
     #[arg(long = "key", value_name = "KEY", required = true)]
     keys: Vec<String>,
+    /// Create the Secret only once this StatefulSet has a ready pod
+    #[arg(long, value_name = "STATEFULSET", value_parser = object_name)]
+    when_ready: Option<String>,
     /// Directory with the service account's `token` and `ca.crt`
     #[arg(
         long,
@@ -58,7 +72,7 @@ fn object_name(text: &str) -> Result<String, String> {
 
 impl CreateSecretArgs {
     pub(super) fn run(&self) -> CliResult {
-        let Self { name, namespace, keys, service_account: dir } = self;
+        let Self { name, namespace, keys, when_ready, service_account: dir } = self;
         let values: anyhow::Result<Map<_, _>> =
             keys.iter().map(|key| Ok((key.clone(), random_secret()?.into()))).collect();
         let values =
@@ -70,6 +84,15 @@ impl CreateSecretArgs {
             "stringData": values,
         });
         let mut session = Session::https(&api_server()?, &dir.join("token"), dir.join("ca.crt"))?;
+        if let Some(set) = when_ready
+            && !wait_for_ready_pod(&mut session, namespace, set)?
+        {
+            print_out(&format!(
+                "StatefulSet {namespace}/{set} has no ready pod, so Secret {namespace}/{name} was \
+                 not created\n"
+            ))?;
+            return Ok(Exit::Success);
+        }
         let target = format!("/api/v1/namespaces/{namespace}/secrets");
         let (status, body) = session.exchange(http::Method::POST, &target, &secret.to_string())?;
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -79,15 +102,32 @@ impl CreateSecretArgs {
             StatusCode::CONFLICT if body["reason"] == "AlreadyExists" => {
                 print_out(&format!("Secret {namespace}/{name} exists and was not changed\n"))?;
             }
-            _ => {
-                let reason = sanitize(body["message"].as_str().unwrap_or("no reason given"));
-                let message =
-                    format!("cannot create Secret {namespace}/{name}: {status}: {reason}");
-                return Err(CliError::new(Cause::HttpStatus(status), message, next::OWN_HELP));
-            }
+            _ => return Err(refusal(&format!("create Secret {namespace}/{name}"), status, &body)),
         }
         Ok(Exit::Success)
     }
+}
+
+fn wait_for_ready_pod(session: &mut Session, namespace: &str, set: &str) -> Result<bool, CliError> {
+    let target = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{set}");
+    for _ in 0..POLLS_MAX {
+        let (status, body) = session.exchange(http::Method::GET, &target, "")?;
+        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if status != StatusCode::OK {
+            return Err(refusal(&format!("read StatefulSet {namespace}/{set}"), status, &body));
+        }
+        if body["status"]["readyReplicas"].as_u64().is_some_and(|ready| ready > 0) {
+            return Ok(true);
+        }
+        session.pause(POLL_INTERVAL)?;
+    }
+    Ok(false)
+}
+
+fn refusal(action: &str, status: StatusCode, body: &Value) -> CliError {
+    let reason = sanitize(body["message"].as_str().unwrap_or("no reason given"));
+    let message = format!("cannot {action}: {status}: {reason}");
+    CliError::new(Cause::HttpStatus(status), message, next::OWN_HELP)
 }
 
 fn api_server() -> Result<String, CliError> {

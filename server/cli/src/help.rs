@@ -42,6 +42,12 @@ exits, if the file exists and any of the following is true:
 
 A binary named `ratelimit` runs `tollgate serve` when it has no arguments.
 
+Without `data_dir`, the node stores its data in `$STATE_DIRECTORY`, else below
+`$XDG_STATE_HOME` or `~/.local/state`. It leaves a mark in `$TOLLGATE_MARK_DIR`,
+else below the latter two, and refuses to start empty while that mark exists.
+With `TOLLGATE_REQUIRE_VOLUME=true`, as in the image, it refuses a directory on
+the root file system. `docs/operations/data.md` has the details.
+
 `--recover-from` replaces the node's data, and keeps the old files. A cluster
 member bootstraps a new cluster, which the others join with empty directories.
 A restart with the same flag does not restore again.

@@ -172,7 +172,7 @@ fn options(cluster: &Cluster, name: &str, own: &cluster::Member, config: &Config
         timers: cluster.timers,
         preferred_leaders: cluster.preferred_leaders.clone(),
         data: cluster.data.as_ref().map(|data| DataOptions { dir: data.dir.join(name), ..*data }),
-        requires_data: config.node.requires_data,
+        requires_data: config.node.requires_data.clone(),
         recover_from: None,
         level_max: cluster.feature_level_max,
     }

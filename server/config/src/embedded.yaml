@@ -2,7 +2,7 @@
 # The demo fills in each $(NAME) at startup.
 node:
   shutdown_delay: 0s # Ctrl-C stops the demo at once.
-  data_dir: unused # Monthly limits require one, but the demo stores nothing.
+  data_dir: unused # Monthly limits refuse `off`, but the demo stores nothing.
 # Loopback only, so that trying the demo exposes nothing to the network.
 listeners:
   grpc: {address: "127.0.0.1:8081"}

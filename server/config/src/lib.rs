@@ -39,6 +39,7 @@ mod schema;
 mod service;
 mod snippet;
 mod spelling;
+pub mod state_dir;
 pub mod stranded;
 mod suggest;
 pub mod telemetry;
@@ -53,6 +54,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tollgate_core::limit::{NAMED_DOMAIN, Options, Rules};
+use tollgate_raft::durable::{DataRequirement, Durability};
 
 pub use self::acme::{Acme, ChallengeKind, ExternalAccount};
 pub use self::agent::Agent;
@@ -105,6 +107,9 @@ pub struct Config {
     pub listeners: Listeners,
     /// The cluster that the node belongs to.
     pub cluster: Option<Cluster>,
+    /// Set if the configuration neither names a data directory nor turns it off: the durability of
+    /// a cluster's counters in the [default one](state_dir), which a node finds when it starts.
+    pub default_data: Option<Durability>,
     /// The settings of a sidecar.
     pub agent: Agent,
     /// The newest feature level in which a single node writes its records; all that it knows, if
@@ -141,6 +146,8 @@ pub struct Config {
     pub unresolved: Vec<UnresolvedReference>,
     /// The files that `${file:…}` names and that a reload reads again. They may hold secrets.
     pub referenced_files: Vec<PathBuf>,
+    /// The main file, as it was named.
+    pub file: Option<PathBuf>,
     /// The first 48 bits of the main file's SHA-256; 0 without a file.
     pub file_hash: u64,
 }
@@ -154,10 +161,10 @@ pub struct Node {
     pub drain_notice: Duration,
     /// How long the edge's requests may finish after that.
     pub drain_timeout: Duration,
-    /// Where a single node stores its records and counters; in memory without it.
+    /// Where a single node stores its records and counters. See also [`Config::default_data`].
     pub data: Option<PathBuf>,
-    /// Whether a single node or a cluster refuses to start empty.
-    pub requires_data: bool,
+    /// Why a single node or a cluster refuses to start empty.
+    pub requires_data: Option<DataRequirement>,
 }
 
 impl Node {
@@ -224,7 +231,8 @@ impl Config {
     pub fn load(path: &Path) -> Result<Self, Report> {
         let (text, file_hash) = document::read_hashed(path)?;
         let base_dir = path.parent().unwrap_or(Path::new(""));
-        Ok(Self { file_hash, ..Self::parse(&path.display().to_string(), &text, base_dir)? })
+        let config = Self::parse(&path.display().to_string(), &text, base_dir)?;
+        Ok(Self { file: Some(path.to_owned()), file_hash, ..config })
     }
 
     /// Parses an earlier configuration for its routes. It skips sections that they do not need,

@@ -150,7 +150,7 @@ async fn start(
         timers: TIMERS,
         preferred_leaders: Vec::new(),
         data: dir.map(|dir| DataOptions { dir, durability: Durability::Disk }),
-        requires_data: false,
+        requires_data: None,
         recover_from,
         level_max,
     };

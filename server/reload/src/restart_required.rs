@@ -110,12 +110,16 @@ fn cluster_values(started: &Config, new: &Config) -> impl Iterator<Item = (&'sta
 
 /// Whether each section differs.
 fn sections(started: &Config, new: &Config) -> [(&'static str, bool); 7] {
+    let has_other_default = started.default_data != new.default_data;
     [
-        ("node", started.node != new.node),
+        ("node", started.node != new.node || started.cluster.is_none() && has_other_default),
         ("listeners", started.listeners != new.listeners),
         ("bounds", started.bounds != new.bounds),
         ("counter_store", started.ledger != new.ledger),
-        ("cluster", started.cluster != new.cluster),
+        (
+            "cluster",
+            started.cluster != new.cluster || started.cluster.is_some() && has_other_default,
+        ),
         ("agent", started.agent != new.agent),
         ("telemetry", started.telemetry != new.telemetry),
     ]
@@ -192,6 +196,11 @@ telemetry: {log_format: json}",
         let started = cluster(&[1, 2, 3]);
         assert_eq!(keys(&started, &cluster(&[1, 2, 3, 4, 5])), [""; 0]);
         assert_eq!(keys(&started, &cluster(&[1, 2, 9])), ["cluster.members"]);
+    }
+
+    #[test]
+    fn turning_the_default_directory_off_needs_a_restart() {
+        assert_eq!(keys(&config(""), &config("node: {data_dir: off}")), ["node"]);
     }
 
     #[test]

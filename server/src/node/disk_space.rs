@@ -4,9 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tollgate_config::Config;
 use tollgate_raft::durable::available_bytes;
-use tollgate_reload::Role;
 use tollgate_service::ledger::StoredCounters;
 use tollgate_telemetry::metrics;
 
@@ -16,15 +14,6 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Room for what is written until a compaction ends.
 const RESERVE_BYTES: u64 = 16 << 20;
-
-/// The data directory of the process `name`, if it has one.
-pub(super) fn data_dir(config: &Config, role: Role, name: &str) -> Option<PathBuf> {
-    match &config.cluster {
-        _ if role != Role::Node => None,
-        Some(cluster) => Some(cluster.data.as_ref()?.dir.join(name)),
-        None => config.node.data.clone(),
-    }
-}
 
 /// Never returns.
 pub(super) async fn watch(dir: Option<PathBuf>) {

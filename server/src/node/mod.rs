@@ -4,6 +4,7 @@ mod acceptors;
 mod access;
 mod banner;
 mod cold_start;
+mod data_dir;
 mod decider;
 mod disk_space;
 mod early_exit;
@@ -49,7 +50,6 @@ use tollgate_telemetry::metrics;
 
 use self::access::open_access;
 use self::decider::Counters;
-use self::disk_space::data_dir;
 use self::early_exit::EarlyExit;
 use self::fd_limits::{FdShares, ListenerSet};
 use self::hot_restart::InheritedSockets;
@@ -83,22 +83,24 @@ pub(crate) fn run(
     greeting: Greeting,
     events: EventQueue,
 ) -> anyhow::Result<()> {
-    let early_exit =
-        EarlyExit::start(loaded.role == Role::Node && persists_records(&loaded.config))?;
+    let settled = data_dir::settle(&loaded.config, loaded.member.as_deref(), loaded.role)?;
+    let early_exit = EarlyExit::start(loaded.role == Role::Node && settled.data_root().is_some())?;
     let progress = early_exit.progress.clone();
-    let result = start_and_serve(loaded, greeting, events, early_exit);
+    let result = start_and_serve(loaded, &settled, greeting, events, early_exit);
     if progress.is_cancelled() { Ok(()) } else { result }
 }
 
+/// `settled` is the loaded configuration with its data directory. Reloads compare with the former.
 fn start_and_serve(
     loaded: LoadedConfig,
+    settled: &Config,
     greeting: Greeting,
     events: EventQueue,
     early_exit: EarlyExit,
 ) -> anyhow::Result<()> {
     let LoadedConfig { config: file, domains, origin, health, member, recover_from, role } = loaded;
     let member = member.as_deref();
-    let config = local_config(&file, member, role);
+    let config = local_config(settled, member, role);
     let mut warnings = startup_warnings::log(&config, &origin, role, &greeting);
     let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
     let process = Process::new(&file, role, member, warnings, inspect_paths_and_addresses);
@@ -108,16 +110,11 @@ fn start_and_serve(
     let admin = sockets::bind_admin(&config, inherited.as_mut())?;
     let registry = Arc::new(registry(&config, member, role, Arc::clone(&clock)));
     let admin_socket = (!role.is_edge()).then(sockets::bind_admin_socket).flatten();
-    let early = StartupAdmin {
-        admin: &admin,
-        socket: admin_socket.as_ref(),
-        source: origin.to_string(),
-        metrics: metrics.clone(),
-        progress: early_exit.progress.clone(),
-    };
+    let early = StartupAdmin::new(&admin, admin_socket.as_ref(), &origin, &metrics, &early_exit);
     let mut joined =
         join_cluster(&config, member, &restore, early.clone(), budget, &clock, &registry)?;
-    let single_node = joined.is_none() && origin.may_authorize() && role == Role::Node;
+    let has_store = origin.may_authorize() || config.node.data.is_some();
+    let single_node = joined.is_none() && has_store && role == Role::Node;
     let start = || start_single_node(&config, restore, early, budget, &clock, &registry);
     let (single_node, stored) = single_node.then(start).transpose()?.unzip();
     let stored = stored.flatten();
@@ -129,11 +126,13 @@ fn start_and_serve(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
     let name = node_name(&config, member);
+    data_dir::leave_mark(&config, role, &name);
     let counters = Counters::new(&config, role, joined.as_ref(), stored, &clock)?;
     let decider = Arc::new(decider::build(&config, &name, secret, counters, clock)?);
-    let routes = RouteSync::new(&file, &origin, role, &name, &decider, &sources);
+    let routes = RouteSync::new(settled, &origin, role, &name, &decider, &sources);
     let publisher = origin.start_publisher(&decider, &config, domains, &sources);
-    let rules = ChangeRules::start(&file, &origin, data_dir(&config, role, &name), &decider)?;
+    let dir = data_dir::of_process(&config, role, &name);
+    let rules = ChangeRules::start(&file, &origin, dir, &decider)?;
     let otlp = telemetry::start_recording(&config, role, &name, &decider, &metrics, events)?;
     let access = open_access(&config, &decider, role, &registry, &runtime)?;
     let sockets = bind_sockets(&config, role, admin, admin_socket, inherited.as_mut(), &runtime)?;
@@ -144,7 +143,7 @@ fn start_and_serve(
     };
     joined.iter().for_each(|joined| reload.on_applied(joined.follow_reloads()));
     let start = Startup {
-        certificate: acme_certificate(&file, role, &decider, &registry)?,
+        certificate: acme_certificate(settled, role, &decider, &registry)?,
         name,
         greeting,
         health,
@@ -259,16 +258,8 @@ fn registry(config: &Config, member: Option<&str>, role: Role, clock: Arc<dyn Cl
             RecordCache::new(config.agent.staleness_max, config.agent.outage_max),
         ),
         Role::Node | Role::Edge { .. } => {
-            Registry::new(clock, persists_records(config)).of_member(member.unwrap_or_default())
+            Registry::new(clock, config.data_root().is_some()).of_member(member.unwrap_or_default())
         }
-    }
-}
-
-/// Whether API keys and revocations survive a restart of this node, and of all nodes.
-fn persists_records(config: &Config) -> bool {
-    match &config.cluster {
-        Some(cluster) => cluster.data.is_some(),
-        None => config.node.data.is_some(),
     }
 }
 

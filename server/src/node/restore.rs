@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use tollgate_config::Config;
+use tollgate_config::state_dir::SINGLE_NODE_DIR;
 use tollgate_raft::backup::{RESTORED, RESTORING, SINGLE_NODE_NAME, is_restored_from};
 use tollgate_raft::durable::{DirLock, NodeIdentity, member_dirs};
 use tollgate_raft::node::{Recovery, RecoveryTarget};
@@ -12,9 +13,6 @@ use tollgate_reload::Role;
 use tollgate_service::ledger::StoredCounters;
 
 use crate::events::{self, log};
-
-/// The Helm chart keeps a single node's data under this name, beside that of a member.
-const CHART_DIR: &str = "single";
 
 /// The restore that this start makes, if any. Adds to the process's `warnings`.
 pub(super) fn plan(
@@ -35,7 +33,7 @@ pub(super) fn plan(
     let warning = match dir {
         None if sources.is_empty() => None,
         None if config.cluster.is_none() => {
-            bail!("`--recover-from` needs a data directory; add `node: {{data_dir: data}}`")
+            bail!("`--recover-from` needs a data directory; remove `node.data_dir: off`")
         }
         Some(dir) if sources.is_empty() => {
             forget_restore(&dir)?;
@@ -99,7 +97,7 @@ fn forget_restore(dir: &Path) -> anyhow::Result<()> {
 /// data, it returns a warning.
 fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String>> {
     let is_member = config.cluster.is_some();
-    let root = dir.parent().filter(|_| is_member || dir.ends_with(CHART_DIR)).unwrap_or(dir);
+    let root = dir.parent().filter(|_| is_member || dir.ends_with(SINGLE_NODE_DIR)).unwrap_or(dir);
     let has_run = dir.join("groups").exists() || dir.join("previous").exists();
     if let Some(name) = owner(root).filter(|name| is_member && !has_run && name != SINGLE_NODE_NAME)
     {
@@ -114,7 +112,7 @@ fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String
         it.join(StoredCounters::DIR).join("secret").exists()
             || owner(it).is_some_and(|name| name == SINGLE_NODE_NAME)
     };
-    let single = [root.to_owned(), root.join(CHART_DIR)].into_iter().find(is_single);
+    let single = [root.to_owned(), root.join(SINGLE_NODE_DIR)].into_iter().find(is_single);
     let (own, other, kind) = match is_member {
         true => (member, single, "a single node"),
         false => (single, member, "a cluster member"),
@@ -129,17 +127,15 @@ fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String
     Ok(Some(format!("{found}; if it has been restored, move it away")))
 }
 
-/// An empty member may join, so a cluster checks the setting at its bootstrap instead.
+/// An empty member may join, so a cluster checks the requirement at its bootstrap instead.
 fn check_required_data(config: &Config, dir: &Path) -> anyhow::Result<()> {
+    let Some(requirement) = &config.node.requires_data else { return Ok(()) };
     // With any of these, the start reports the missing rest as damage.
     let has_data =
-        || ["identity", "groups/0/end", "counters/secret"].iter().any(|it| dir.join(it).exists());
-    ensure!(
-        !config.node.requires_data || config.cluster.is_some() || has_data(),
-        "`node.require_data` is set, but the directory {} has no data; mount its volume, restore a \
-         backup with `tollgate serve --recover-from FILE`, or remove the setting to start empty",
-        dir.display()
-    );
+        ["identity", "groups/0/end", "counters/secret"].iter().any(|it| dir.join(it).exists());
+    if config.cluster.is_none() && !has_data {
+        bail!(requirement.refusal(format!("the directory {} has no data", dir.display())));
+    }
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use tollgate_service::authorize::SharedAuthState;
 use tollgate_service::decide::Decider;
 use tollgate_service::route_sync::{RouteGate, VersionFile};
 
-use super::disk_space;
+use super::data_dir;
 use super::rollouts::RolloutRole;
 
 /// How a process takes part.
@@ -36,7 +36,7 @@ impl RouteSync {
                 RouteGate::new(Arc::clone(decider), name.into(), credentials).into(),
             );
         }
-        let Some(data_dir) = disk_space::data_dir(file, role, name) else { return Self::None };
+        let Some(data_dir) = data_dir::of_process(file, role, name) else { return Self::None };
         let Some(base_dir) = origin.base_dir() else { return Self::None };
         let current = &file.authorization.version;
         Self::Node(VersionFile::restore(&data_dir, base_dir, current, decider, sources))

@@ -41,7 +41,7 @@ use super::shutdown::{self, Shutdown};
 use super::sockets::{Addresses, Sockets};
 use super::telemetry::{Telemetry, TelemetryDeps};
 use super::tick::Ticker;
-use super::{Greeting, banner, disk_space};
+use super::{Greeting, banner, data_dir, disk_space};
 use crate::demo::{Demo, DemoKeys, customers};
 use crate::events::{self, log};
 
@@ -144,7 +144,7 @@ pub(super) async fn serve(
         () = ticker.run(start.may_start_cold, &shutdown.removed) => {}
         // In the ticker's task, so that a hung ledger stops it too.
         () = systemd::feed_watchdog() => {}
-        () = disk_space::watch(disk_space::data_dir(config, start.role, &start.name)) => {}
+        () = disk_space::watch(data_dir::of_process(config, start.role, &start.name)) => {}
         () = reloads => {}
         served = serve_demo(demo, &addresses, &api) => served?,
         () = rollouts => {}
@@ -230,7 +230,7 @@ fn backlog_parts<'a>(
     decider: &'a Decider,
 ) -> (Option<PathBuf>, LedgerSender<'a>) {
     let in_data =
-        disk_space::data_dir(config, start.role, &start.name).map(|dir| dir.join("costs"));
+        data_dir::of_process(config, start.role, &start.name).map(|dir| dir.join("costs"));
     let file = in_data.or_else(|| beside_socket(sockets, "costs"));
     (file, LedgerSender { decider, decided_by: start.rollouts.decided_by() })
 }

@@ -26,6 +26,7 @@ use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::tls::{Protocol, TlsAcceptor};
 use tollgate_raft::node::Recovery;
 use tollgate_registry::{Registry, SingleNode};
+use tollgate_reload::Origin;
 use tollgate_runtime::connections::{Connection, EvictionPolicy};
 use tollgate_runtime::cores::{BoxServe, Cores, Options, Serve};
 use tollgate_runtime::drain::Drain;
@@ -36,6 +37,7 @@ use tollgate_service::ledger::StoredCounters;
 use tollgate_service::respond;
 use tollgate_telemetry::time_format;
 
+use super::early_exit::EarlyExit;
 use super::sockets;
 use crate::events::{self, log};
 
@@ -51,12 +53,30 @@ const OPTIONS: Options = Options {
 /// The admin sockets served during startup, which the node then takes over.
 #[derive(Clone)]
 pub(super) struct StartupAdmin<'a> {
-    pub(super) admin: &'a TcpListener,
-    pub(super) socket: Option<&'a AdminSocket>,
+    admin: &'a TcpListener,
+    socket: Option<&'a AdminSocket>,
     /// Where the configuration comes from.
-    pub(super) source: String,
-    pub(super) metrics: PrometheusHandle,
-    pub(super) progress: JoinProgress,
+    source: String,
+    metrics: PrometheusHandle,
+    progress: JoinProgress,
+}
+
+impl<'a> StartupAdmin<'a> {
+    pub(super) fn new(
+        admin: &'a TcpListener,
+        socket: Option<&'a AdminSocket>,
+        origin: &Origin,
+        metrics: &PrometheusHandle,
+        early_exit: &EarlyExit,
+    ) -> Self {
+        Self {
+            admin,
+            socket,
+            source: origin.to_string(),
+            metrics: metrics.clone(),
+            progress: early_exit.progress.clone(),
+        }
+    }
 }
 
 /// Serves until it is closed.

@@ -5,7 +5,7 @@ use tollgate_config::{Config, Remedy, environment};
 use tollgate_listen::tls::DefaultCas;
 use tollgate_reload::{Origin, Role};
 
-use super::Greeting;
+use super::{Greeting, data_dir};
 use crate::events::{self, log};
 
 /// Logs the warnings of this process and returns them. The demo warns only about the admin
@@ -29,7 +29,7 @@ pub(super) fn log(
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
         let is_by_file = origin.may_authorize();
         warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
-        warnings.extend(log_lost_counters(config, is_by_file));
+        warnings.extend(log_lost_counters(config));
         if !is_by_file {
             warnings.extend(log_open_listeners(config, Remedy::Environment));
         }
@@ -60,12 +60,12 @@ fn log_node_listeners(config: &Config) -> Vec<String> {
     warnings
 }
 
-/// Warns of long-term counters that this node does not keep.
-fn log_lost_counters(config: &Config, is_by_file: bool) -> Option<String> {
-    if is_by_file || !config.responses.calendar_month {
+/// Warns if the node has no data directory although its configuration does not turn that off.
+fn log_lost_counters(config: &Config) -> Option<String> {
+    if !config.needs_default_dir() {
         return None;
     }
-    let warning = environment::VOLATILE_MONTHS.to_owned();
+    let warning = format!("a restart resets all counters: {}", data_dir::NO_HOME);
     log!(events::COUNTERS_NOT_KEPT, "{warning}");
     Some(warning)
 }

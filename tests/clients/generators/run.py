@@ -97,6 +97,8 @@ def start_node(binary: Path, folder: Path) -> Iterator[Shell]:
     # Inherited settings could send the commands to another node, or hide the node's events.
     env = {k: v for k, v in os.environ.items() if not k.startswith(("TOLLGATE_", "RUST_LOG"))}
     env["TOLLGATE_ADMIN_SOCKET"] = str(folder / "admin.sock")
+    env["STATE_DIRECTORY"] = str(folder / "state")
+    env["TOLLGATE_MARK_DIR"] = str(folder / "marks")
     shell = Shell(folder, env)
     log = folder / "node.log"
     with log.open("w") as output:

@@ -105,12 +105,15 @@ async fn data_dir_keeps_every_confirmed_token() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn unpersisted_tokens_warn_and_vanish() -> anyhow::Result<()> {
-    let mut node = Tollgate::builder().start().await?;
+    let mut node = Tollgate::builder().node("data_dir: off").start().await?;
     for format in ["table", "name", "json", "yaml"] {
         let mut create = node.command_line()?;
         create.args(["admin", "token", "create", "--name", "t", "--role", "viewer", "-o", format]);
         let stderr = String::from_utf8(create.output()?.stderr)?;
-        ensure!(has_values(&stderr, &["warning:", "node.data_dir"]), "{format}: {stderr}");
+        ensure!(
+            has_values(&stderr, &["warning:", "listeners.admin.tokens_file"]),
+            "{format}: {stderr}"
+        );
     }
     let (token, _) = create_token(&node, "viewer")?;
     ensure!(is_accepted(&node, &token).await?);

@@ -226,7 +226,7 @@ async fn wait_saved_blocks(node: &Tollgate) -> anyhow::Result<()> {
 async fn restarted_agent_keeps_its_blocks() -> anyhow::Result<()> {
     let sections = without_responses(&format!("{SECTIONS}{NAMED_LIMITS}"));
     let node = Tollgate::builder().decide("permissions: [agent]").sections(&sections);
-    let mut node = node.start().await?;
+    let mut node = node.node("data_dir: off").start().await?;
     for target in ["--client=acme", "--ip=127.0.1.2"] {
         node.run_json(&["blocks", "create", target, "--reason", "test"])?;
     }

@@ -22,7 +22,7 @@ use crate::cluster::{LIMITS, SECTIONS};
 const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Counters in memory, records on disk.
-const RECORDS_ON_DISK: &str = "  data_dir: data\n";
+const RECORDS_ON_DISK: &str = "  data_dir: data\n  durability: memory\n";
 
 fn check() -> Check {
     Check::limit("costly").value("client", "everybody")

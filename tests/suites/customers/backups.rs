@@ -245,7 +245,7 @@ async fn newer_records_survive_a_forgotten_flag() -> anyhow::Result<()> {
     let sections = "providers: {keys: {api_key: {}}}
 routes: [{id: open, match: {path: /}, auth: none}]";
     let mut cluster = Cluster::start_with_options(ClusterOptions {
-        keys: "  data_dir: data\n",
+        keys: "  data_dir: data\n  durability: memory\n",
         limits: LIMITS,
         sections,
         decide_keys: ", permissions: [agent]",

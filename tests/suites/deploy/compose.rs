@@ -50,6 +50,9 @@ impl ComposeProject {
         let services = std::mem::take(services);
         for volume in services.values().flat_map(|service| list(&service["volumes"])) {
             let (source, target) = volume.split_once(':').context("no target")?;
+            if file["volumes"].get(source).is_some() {
+                continue;
+            }
             let target = target.strip_suffix(":ro").context("may be written to")?;
             text(&format!("compose/{source}"))?;
             mounted.insert(target.to_owned(), here.path().join(source));
@@ -78,6 +81,13 @@ impl ComposeProject {
             let target = written.split(':').next().unwrap_or(written);
             replaced = replaced.replace(target, &own.to_string_lossy());
         }
+        for (source, target) in
+            list(&self.services[name]["volumes"]).filter_map(|it| it.split_once(':'))
+        {
+            if replaced == target {
+                replaced = self.here.path().join(source).to_string_lossy().into_owned();
+            }
+        }
         Ok(replaced)
     }
 
@@ -90,8 +100,12 @@ impl ComposeProject {
         }
         command.args(arguments.unwrap_or_default());
         for (variable, value) in Image::read()?.environment() {
-            command.env(variable, self.localize(name, value)?);
+            let local = self.localize(name, value)?;
+            ensure!(!value.starts_with('/') || local != value, "{variable} is on no volume");
+            command.env(variable, local);
         }
+        // Here the volumes are folders.
+        command.env_remove("TOLLGATE_REQUIRE_VOLUME");
         for (variable, value) in service["environment"].as_object().into_iter().flatten() {
             command.env(variable, value.as_str().context("no text")?);
         }

@@ -351,3 +351,23 @@ fn ext_proc_recipes_report_the_same_keys() {
     let gateway = keys(include_str!("../../../deploy/examples/envoy-gateway/ext-proc-report.yaml"));
     assert!(envoy.contains(&"ext_authz") && envoy == gateway, "{envoy:?}, {gateway:?}");
 }
+
+/// Argo CD renders without a cluster, and syncs whatever differs from the last time.
+#[test]
+fn chart_templates_are_deterministic_and_of_this_version() -> anyhow::Result<()> {
+    let chart = deploy_dir().join("helm/tollgate");
+    let read = |path: &Path| fs::read_to_string(path).with_context(|| path.display().to_string());
+    for entry in fs::read_dir(chart.join("templates"))? {
+        let text = read(&entry?.path())?;
+        let mut words = text.split(|c: char| !c.is_alphanumeric());
+        let is_impure = |word: &&str| {
+            ["lookup", "now", "uuidv4", "genCA", "Revision", "IsInstall", "IsUpgrade"]
+                .contains(word)
+                || word.starts_with("rand")
+        };
+        ensure!(words.find(is_impure).is_none(), "{text}");
+    }
+    let (metadata, version) = (read(&chart.join("Chart.yaml"))?, env!("CARGO_PKG_VERSION"));
+    ensure!(metadata.contains(&format!("\nversion: {version}\nappVersion: {version}\n")));
+    Ok(())
+}

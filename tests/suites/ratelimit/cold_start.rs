@@ -40,7 +40,8 @@ async fn admitted(mut client: RateLimitServiceClient<Channel>, key: &str) -> any
 
 #[tokio::test]
 async fn cold_start_mode_controls_restart() -> anyhow::Result<()> {
-    let mut node = Tollgate::builder().limits("d.yaml", &limits("unused")).start().await?;
+    let builder = Tollgate::builder().node("data_dir: off");
+    let mut node = builder.limits("d.yaml", &limits("unused")).start().await?;
     for key in ["lost", "kept"] {
         ensure!(admitted(node.rls().await?, key).await? == 2, "{key} at first");
     }

@@ -25,7 +25,9 @@ impl EnvoyFixture {
         limits: &str,
         arrange: impl FnOnce(Bootstrap) -> Bootstrap,
     ) -> anyhow::Result<Self> {
-        let tollgate = Tollgate::builder().limits("edge.yaml", limits).start().await?;
+        // A restart refills the limits, which shows that the new process decides.
+        let builder = Tollgate::builder().node("data_dir: off");
+        let tollgate = builder.limits("edge.yaml", limits).start().await?;
         let upstream = Upstream::start().await?;
         let bootstrap = Bootstrap::new(tollgate.decide_addr(), upstream.address(), DOMAIN);
         let envoy = Envoy::start(envoy, &arrange(bootstrap)).await?;

@@ -2,7 +2,7 @@
 //!
 //! The traffic uses a key that is spent. So a 429 is a decision of the running node, a 500 is a
 //! refused request without a decision, and a 200 is either let through without one or admitted by a
-//! node that started afresh: counts in memory do not outlive the process, which is stated.
+//! node that started afresh, because it has no data directory.
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;

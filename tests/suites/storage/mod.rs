@@ -3,6 +3,9 @@
 mod books;
 mod crashes;
 mod damage;
+mod default_dir;
+mod missing;
+mod mixed;
 mod moved;
 mod released;
 mod site;

@@ -1,13 +1,12 @@
-//! Files that are moved, deleted or overwritten under a node, or are missing at its start.
+//! Files that are moved, deleted or overwritten under a running node.
 
 use std::fs;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use serde_json::json;
-use tollgate_tests::process::Process;
 
-use super::site::{Site, TIMEOUT, charge, remove, retry, stop};
+use super::site::{Site, charge, retry, stop};
 
 #[tokio::test]
 async fn replaced_directory_stops_all_writes() -> anyhow::Result<()> {
@@ -73,36 +72,5 @@ async fn running_nodes_replace_lost_files() -> anyhow::Result<()> {
 fn shell(site: &Site, script: &str) -> anyhow::Result<()> {
     let status = Command::new("sh").args(["-c", script]).current_dir(&site.dir).status()?;
     ensure!(status.success(), "`{script}` failed");
-    Ok(())
-}
-
-#[tokio::test]
-async fn require_data_forbids_only_an_empty_start() -> anyhow::Result<()> {
-    for durability in [None, Some("os")] {
-        let site = Site::new(durability)?;
-        let first = &site.nodes[0];
-        let processes = site.start(0).await?;
-        first.sell(1).await?;
-        stop(processes).await?;
-        for node in &site.nodes {
-            let config = fs::read_to_string(&node.config)?;
-            fs::write(&node.config, config.replace("node: {", "node: {require_data: true, "))?;
-        }
-        if durability.is_some() {
-            remove(&first.data)?;
-        }
-        stop(site.start(1).await?).await?;
-
-        fs::rename(site.dir.path().join("data"), site.dir.path().join("old"))?;
-        // The first attempt must leave nothing that passes for data.
-        for _ in 0..2 {
-            let process = &mut site.launch()?[0];
-            ensure!(!process.wait_exit(TIMEOUT).await?.success());
-            ensure!(process.log_tail().contains("node.require_data"), "{}", process.log_tail());
-        }
-        let old = site.dir.path().join("old/a");
-        let _process = Process::start("a", first.serve(None)?.arg("--recover-from").arg(old))?;
-        first.expect_sales(1).await?;
-    }
     Ok(())
 }

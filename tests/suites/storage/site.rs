@@ -41,6 +41,7 @@ pub(super) struct Node {
     member: Option<&'static str>,
     pub(super) config: PathBuf,
     socket: PathBuf,
+    home: Option<PathBuf>,
     http: SocketAddr,
 }
 
@@ -71,6 +72,7 @@ impl Site {
                 member: durability.map(|_| name),
                 config: dir.path().join(format!("{name}.yaml")),
                 socket: dir.path().join(format!("{name}.sock")),
+                home: None,
                 http: address()?,
             };
             let config = format!(
@@ -82,6 +84,24 @@ impl Site {
             nodes.push(node);
         }
         Ok(Self { dir, nodes, _ports: ports })
+    }
+
+    /// Replaces a text in every node's file.
+    pub(super) fn edit(&self, old: &str, new: &str) -> anyhow::Result<()> {
+        for node in &self.nodes {
+            let config = fs::read_to_string(&node.config)?;
+            ensure!(config.contains(old), "no {old:?} in {config}");
+            fs::write(&node.config, config.replace(old, new))?;
+        }
+        Ok(())
+    }
+
+    /// Gives the nodes a home directory, in which they leave their marks.
+    pub(super) fn with_home(mut self) -> Self {
+        for node in &mut self.nodes {
+            node.home = Some(self.dir.path().join("home"));
+        }
+        self
     }
 
     pub(super) fn launch(&self) -> anyhow::Result<Vec<Process>> {
@@ -107,6 +127,9 @@ impl Node {
     pub(super) fn command(&self, binary: Option<&Path>) -> anyhow::Result<Command> {
         let mut command = command_for(binary)?;
         command.env("TOLLGATE_ADMIN_SOCKET", &self.socket);
+        if let Some(home) = &self.home {
+            command.env("HOME", home);
+        }
         Ok(command)
     }
 
@@ -219,6 +242,13 @@ pub(super) async fn stop(mut processes: Vec<Process>) -> anyhow::Result<()> {
         ensure!(process.wait_exit(TIMEOUT).await?.success(), "{}", process.log_tail());
     }
     Ok(())
+}
+
+/// What a process has printed when it refuses to start.
+pub(super) async fn refusal(process: &mut Process) -> anyhow::Result<String> {
+    let exit = process.wait_exit(TIMEOUT).await?;
+    ensure!(!exit.success(), "{}", process.log_tail());
+    Ok(process.log_tail())
 }
 
 pub(super) fn charge(limit: &str, client: &str, hits: u64) -> Value {

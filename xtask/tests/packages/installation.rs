@@ -156,10 +156,18 @@ fn start_unit(root: &Root) -> Result<Server> {
     let account = value(&passwd, &format!("{}:x:", value(&unit, "User=")?))?;
     let user = account.split(':').take(2).collect::<Vec<_>>().join(":");
     root.create_private_dir(&format!("/run/{}", value(&unit, "RuntimeDirectory=")?), &user)?;
-    root.create_private_dir(&format!("/var/lib/{}", value(&unit, "StateDirectory=")?), &user)?;
+    let names = value(&unit, "StateDirectory=")?.split(' ');
+    let state: Vec<_> = names.map(|name| format!("/var/lib/{name}")).collect();
+    for dir in &state {
+        root.create_private_dir(dir, &user)?;
+    }
+    let mut environment = vec![format!("STATE_DIRECTORY={}", state[0])];
+    environment.extend(
+        unit.lines().filter_map(|line| line.strip_prefix("Environment=")).map(str::to_owned),
+    );
     let argv: Vec<_> = value(&unit, "ExecStart=")?.split(' ').collect();
     root.add_libraries(argv[0])?;
-    Server::start(&mut root.command(&user, value(&unit, "Environment=")?, &argv))
+    Server::start(&mut root.command(&user, &environment.join(" "), &argv))
 }
 
 /// The rest of the first line that starts with `key`.

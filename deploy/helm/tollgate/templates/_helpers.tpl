@@ -173,6 +173,12 @@ edge-tls: {secretName: {{ quote . }}}
 {{- end }}
 {{- end -}}
 
+{{/* Not empty if a Job marks the release as one that has had data. `helm upgrade --reuse-values` from
+an older chart lacks the value. */}}
+{{- define "tollgate.hasMark" -}}
+{{- if and .Values.persistence.enabled (dig "mark" true .Values.persistence) }}true{{ end -}}
+{{- end -}}
+
 {{/* A member's zone, which applies with `cluster.replicas`. */}}
 {{- define "tollgate.zone" -}}
 - name: TOLLGATE_ZONE

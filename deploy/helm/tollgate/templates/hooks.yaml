@@ -8,6 +8,11 @@ annotations:
   helm.sh/hook-output-log-policy: hook-failed
 {{- end -}}
 
+{{- /* Takes the root and the hook's weight. Argo CD runs these hooks as PostSync. */ -}}
+{{- define "tollgate.markHook" -}}
+{{ include "tollgate.hook" (list (index . 0) "-mark" (index . 1)) | replace "pre-install,pre-upgrade" "post-install,post-upgrade" }}
+{{- end -}}
+
 {{- /* A service mesh's sidecar would keep a pod from completing. */ -}}
 {{- define "tollgate.jobMetadata" -}}
 labels:
@@ -70,6 +75,59 @@ spec:
             - --key={{ . }}
             {{- end }}
             - --key=pepper
+          resources:
+            {{- include "tollgate.jobResources" . | nindent 12 }}
+{{- end }}
+
+{{- if include "tollgate.hasMark" . }}
+{{- $name := printf "%s-mark" (include "tollgate.fullname" .) }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "tollgate.markHook" (list . -3) | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "tollgate.markHook" (list . -3) | nindent 2 }}
+rules:
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ include "tollgate.fullname" . }}], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "tollgate.markHook" (list . -2) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
+---
+# A ready pod has data. The Secret outlasts the volumes, and keeps the nodes from starting empty.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "tollgate.markHook" (list . -1) | nindent 2 }}
+spec:
+  backoffLimit: 3
+  activeDeadlineSeconds: 280
+  ttlSecondsAfterFinished: 3600
+  template:
+    metadata:
+      {{- include "tollgate.jobMetadata" (list . "-setup") | nindent 6 }}
+    spec:
+      restartPolicy: Never
+      serviceAccountName: {{ $name }}
+      {{- include "tollgate.pod" . | nindent 6 }}
+      containers:
+        - name: create-mark
+          {{- include "tollgate.container" . | nindent 10 }}
+          args:
+            - create-secret
+            - {{ $name }}
+            - --namespace={{ .Release.Namespace }}
+            - --key=mark
+            - --when-ready={{ include "tollgate.fullname" . }}
           resources:
             {{- include "tollgate.jobResources" . | nindent 12 }}
 {{- end }}

@@ -81,9 +81,21 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/tollgate}
+            {{- if include "tollgate.hasMark" . }}
+            - {name: mark, mountPath: /var/lib/tollgate-marks, readOnly: true}
+            {{- end }}
             {{- include "tollgate.volumeMounts" (list . "tollgate.nodeSecrets") | nindent 12 }}
       volumes:
         {{- include "tollgate.volumes" (list . "tollgate.nodeSecrets" "") | nindent 8 }}
+        {{- if include "tollgate.hasMark" . }}
+        {{- $dir := dig "cluster" "data_dir" "" $config | default (dig "node" "data_dir" "" $config) }}
+        - name: mark
+          secret:
+            secretName: {{ include "tollgate.fullname" . }}-mark
+            optional: true
+            # A node looks for the hash of its `data_dir`.
+            items: [{key: mark, path: {{ sha256sum $dir | trunc 16 | quote }}}]
+        {{- end }}
   {{- if not .Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
   {{- else }}

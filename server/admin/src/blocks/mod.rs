@@ -82,7 +82,6 @@ impl Handle<op::CreateBlock> for BlockHandler<'_> {
                 .and_then(|it| warnings::issuer(&active, "blocks", it)),
             request::doubt(&block.target).map(str::to_owned),
             block.until.and(warnings::clocks(self.decider, "this block may end late")),
-            self.volatility(),
         ];
         self.store(write, Action::BlockCreated, std::slice::from_ref(&block)).await?;
         let warnings = warnings.into_iter().flatten().collect();
@@ -122,7 +121,7 @@ impl Handle<op::ImportBlocks> for BlockHandler<'_> {
             let old = self.find(new.target.id()).filter(|old| old.reason != new.reason)?;
             Some(format!("this replaces a shorter block of {}: {}", old.target, terms_text(&old)))
         });
-        let warnings = self.volatility().into_iter().chain(request::reach_warning(&blocks));
+        let warnings = request::reach_warning(&blocks).into_iter();
         let ends = blocks.iter().find_map(|block| block.until);
         let warnings =
             warnings.chain(ends.and(warnings::clocks(self.decider, "these blocks may end late")));
@@ -208,11 +207,6 @@ impl BlockHandler<'_> {
         let message = "this process has no blocks, because it is a standalone edge or is still \
                        starting; send the request to the admin listener of a node";
         if self.registry.has_store() { Ok(()) } else { Err(ApiError::conflict(message)) }
-    }
-
-    fn volatility(&self) -> Option<String> {
-        let warning = "blocks are lost on restart; set `node.data_dir` or `cluster.data_dir`";
-        (!self.registry.is_durable()).then(|| warning.to_owned())
     }
 
     /// A sentence about another block of some of the same callers, if there is one.

@@ -139,11 +139,6 @@ impl ClientHandler<'_> {
         if change.providers.is_none() {
             change.providers = Some(default_providers(&active.authorization, notes)?);
         }
-        if !self.registry.is_durable() {
-            notes.push(
-                "clients are lost on restart; set `node.data_dir` or `cluster.data_dir`".to_owned(),
-            );
-        }
         let created = self.decider.ledger().wall();
         apply(&change, Client { name: name.into(), created, ..Client::default() }, &active)
     }

@@ -17,8 +17,7 @@ With the default `authorization.api_keys.prefix`, a key matches
 ID. A key never expires unless you pass `--expires`.
 
 `--limit` overrides the tier's quota, which overrides the limit's own. The
-configuration must have the tier, at least as `NAME: {}`. Keys survive a restart
-of all nodes only with `node.data_dir` or `cluster.data_dir`.
+configuration must have the tier, at least as `NAME: {}`.
 
 Examples:
   tollgate keys create --client acme --tier pro

@@ -4,9 +4,6 @@ use tollgate_admin_api::view::{KeyChanged, KeyIssued, KeyRow, Keys};
 
 use crate::output::{Cell, Style, Table, Tone, cell, sanitize};
 
-const EPHEMERAL_NOTE: &str =
-    "warning: API keys are lost on restart; set `node.data_dir` or `cluster.data_dir`\n";
-
 pub(super) fn list(page: &Keys, style: &Style) -> String {
     let mut table = Table::new(&[
         "=ID",
@@ -41,11 +38,7 @@ pub(super) fn list(page: &Keys, style: &Style) -> String {
             key.created_at.clone().into(),
         ]);
     }
-    let mut text = table.text(style, "No matching API keys");
-    if page.end_with_node && !page.keys.is_empty() {
-        text.push_str(EPHEMERAL_NOTE);
-    }
-    text
+    table.text(style, "No matching API keys")
 }
 
 pub(super) fn detail(key: &KeyRow, style: &Style) -> String {
@@ -92,9 +85,6 @@ pub(super) fn issued(issued: &KeyIssued, verb: &str) -> String {
             }
         }
         None => text.push_str("Dry run: no secret was issued\n"),
-    }
-    if issued.end_with_node {
-        text.push_str(EPHEMERAL_NOTE);
     }
     text
 }

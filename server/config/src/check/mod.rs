@@ -24,6 +24,7 @@ use super::{
     Component, Config, Document, EmptyFile, Listeners, document, environment, foreign_formats,
     include,
 };
+use crate::state_dir::StateDirs;
 
 /// The kind of a checked file, detected from its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -205,6 +206,12 @@ fn check_config(
 
 /// Compares the configuration with those that the nodes of this machine have loaded last.
 fn refuse_vanished_files(config: &Config) -> Result<(), Report> {
+    let mut config = config.clone();
+    if let Some(default) = StateDirs::from_variables(std::env::var_os).default_dir(&config)
+        && default.other_owner().is_none()
+    {
+        config.store_by_default_in(&default.root);
+    }
     let mut dirs = Vec::from_iter(config.node.data.clone());
     if let Some(cluster) = &config.cluster
         && let Some(data) = &cluster.data
@@ -213,7 +220,7 @@ fn refuse_vanished_files(config: &Config) -> Result<(), Report> {
     }
     let mut issues = Issues::default();
     for baseline in dirs.iter().filter_map(|dir| Baseline::read(dir)) {
-        for issue in baseline.vanished_files(config) {
+        for issue in baseline.vanished_files(&config) {
             issues.push_once(issue);
         }
     }

@@ -35,10 +35,6 @@ pub fn check(
         let variable = VARIABLE_BY_KEY.iter().find(|(key, _)| Some(*key) == problem.key);
         Issue::with_file(variable.map_or("environment", |(_, name)| name), problem.message)
     }));
-    if config.responses.calendar_month {
-        let issue = Issue::with_file("USE_CALENDAR_MONTH_RATE_LIMIT", super::VOLATILE_MONTHS);
-        warnings.push(issue);
-    }
     let ignored = super::ignored(&env);
     for variable in variables().filter(|it| env(it.name).is_some_and(|value| !value.is_empty())) {
         let reason = match variable.effect {

@@ -24,10 +24,6 @@ pub use self::variables::{Effect, Variable, variables};
 pub use self::xds::xds_for_file;
 pub(crate) use self::xds::xds_warnings;
 
-/// The warning for calendar months on a node without a configuration file.
-pub const VOLATILE_MONTHS: &str = "a restart erases the counters of monthly limits; to keep them, use a \
-    `tollgate.yaml` with `node: {data_dir: data}` and `ratelimit: {calendar_month: true}`";
-
 /// The variables that are set to something and do nothing here.
 pub fn ignored(env: &impl Fn(&str) -> Option<String>) -> Vec<&'static str> {
     let mut names = set_variables(env, |effect| matches!(effect, Effect::Ignored(_)));

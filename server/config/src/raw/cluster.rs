@@ -80,15 +80,15 @@ pub(crate) struct RawCluster {
     /// member after three times as long. A member has two more minutes to install a complete
     /// snapshot. A listed member gets replicas again when it returns.
     pub(crate) replace_after: Millis<SECOND, DAY, MINUTE>,
-    /// Where counters are stored: `memory`, `os` or `disk`. The last two need `data_dir`. Default:
-    /// `memory`.
+    /// Where counters are stored: `memory`, `os` or `disk`. Default: `os`.
     ///
-    /// See `docs/operations/cluster.md#durability`.
+    /// With `data_dir: "off"`, they are in memory. See `docs/operations/cluster.md#durability`.
     pub(crate) durability: RawDurability,
-    /// Directory for persistent state, relative to this file. Each member uses a subdirectory with
-    /// its own name. Default: none.
+    /// Directory for persistent state, relative to this file, or `off` to keep nothing. Each member
+    /// uses a subdirectory with its own name. Default: a directory for this file in the platform's
+    /// state directory.
     ///
-    /// See `docs/operations/cluster.md#durability`.
+    /// See `docs/operations/data.md`.
     pub(crate) data_dir: String,
     /// Highest feature level that this node accepts. 0 accepts all levels that it supports.
     /// Default: 0.
@@ -178,8 +178,8 @@ pub(crate) struct RawAutoJoin {
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RawDurability {
-    #[default]
     Memory,
+    #[default]
     Os,
     Disk,
 }

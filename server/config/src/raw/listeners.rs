@@ -148,8 +148,8 @@ section! {
         /// File that stores the digests of admin tokens, relative to this file. Several nodes can
         /// share it. Default: none.
         ///
-        /// A node with `node.data_dir` or `cluster.data_dir` stores its tokens there too, and needs
-        /// no file. Without either, tokens are lost when the last node stops.
+        /// A node stores its tokens in its data directory too, and needs no file. Without either,
+        /// tokens are lost when the last node stops.
         ///
         /// The file has mode 0600, and its directory must be writable. The node does not start if
         /// the file is malformed, world-writable, a dangling link, or owned by another user except

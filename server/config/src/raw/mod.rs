@@ -240,6 +240,15 @@ impl RawConfig {
             !self.agent.nodes.is_empty() || !self.listeners.edge.decision_service.is_empty();
         calls_nodes && self.cluster.members.is_empty()
     }
+
+    /// The section whose `data_dir` applies to a node, and that key's text.
+    pub(super) fn data_dir(&self) -> (&'static str, &str) {
+        if self.cluster.members.is_empty() {
+            ("node", &self.node.data_dir)
+        } else {
+            ("cluster", &self.cluster.data_dir)
+        }
+    }
 }
 
 /// Size limits for decision requests.

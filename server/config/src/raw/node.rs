@@ -23,14 +23,16 @@ pub(crate) struct RawNode {
     /// after `shutdown_delay` or a hot restart. Default: 10s.
     pub(crate) drain_timeout: Millis<0, DAY, { 10 * SECOND }>,
     /// Directory in which a single node stores API keys, clients and counters, relative to this
-    /// file. Default: none.
+    /// file, or `off` to keep nothing. Default: a directory for this file in the platform's state
+    /// directory.
     ///
-    /// Without it, they are lost when the node stops. Cluster members must use `cluster.data_dir`
-    /// instead. A standalone edge keeps its ACME certificate there, if the directory exists.
+    /// See `docs/operations/data.md`. Cluster members must use `cluster.data_dir` instead. A
+    /// standalone edge has no default, and keeps its ACME certificate there if the directory exists.
     pub(crate) data_dir: String,
-    /// Whether a single node or a cluster refuses to start empty. Default: false.
+    /// Whether a single node or a cluster refuses to start empty even without the mark of an
+    /// earlier start. Default: false.
     ///
-    /// Set it after the first start, so that lost or unmounted volumes do not pass for a new
-    /// installation. A restore still works, and an empty member still joins its cluster.
+    /// Set it after the first start where no mark can be kept. See
+    /// `docs/operations/data.md#a-missing-directory`.
     pub(crate) require_data: bool,
 }

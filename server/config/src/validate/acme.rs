@@ -49,9 +49,8 @@ pub(super) fn validate(
     }
     let tls = address.key("tls");
     let field = tls.key("acme");
-    if raw.node.data_dir.is_empty() && raw.cluster.data_dir.is_empty() {
-        let key = if raw.cluster.members.is_empty() { "node" } else { "cluster" };
-        let help = format!("set `{key}.data_dir`, or restarts would exhaust the CA's rate limits");
+    if let Some(remedy) = super::storage::remedy_for_off(raw) {
+        let help = format!("{remedy}, because restarts would exhaust the CA's rate limits");
         let issue = match edge.decision_service.is_empty() {
             true => field.issue("`acme` requires a data directory").with_help(help),
             false => field

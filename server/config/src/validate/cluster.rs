@@ -5,13 +5,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use tollgate_listen::tls::{ClientAuth, ClientCertPolicy, KeyPairFiles, Protocol, Tls};
-use tollgate_raft::durable::Durability;
 use tollgate_raft::meta::{LEVEL_FLOOR, MEMBERS_MAX, NAME_BYTES_MAX, is_valid_name};
 use tollgate_raft::network::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
-use tollgate_raft::node::{DataOptions, HEARTBEATS_MIN, Timers};
+use tollgate_raft::node::{HEARTBEATS_MIN, Timers};
 
 use super::listeners::key_of;
-use super::{Field, secret};
+use super::{Field, secret, storage};
 use crate::cluster::{
     AutoJoin, Cluster, Layout, Member, MemberListeners, PeerSecret, Plaintext, is_host_port,
     is_member_name,
@@ -50,7 +49,7 @@ pub(super) fn validate(
     }
     let (secret, second_secret) = peer_secrets(&section.key("secret"), &raw.secret, base_dir)?;
     let node = (!raw.node.is_empty()).then(|| raw.node.clone());
-    let data = data_options(&section, raw, base_dir);
+    let data = storage::cluster_data(&section, raw, base_dir);
     Some(Cluster {
         node,
         members,
@@ -167,29 +166,6 @@ fn preferred_leaders(section: &Field<'_>, raw: &raw::RawCluster) -> Vec<String> 
 fn report_unknown_member(field: &Field<'_>, name: &str, raw: &raw::RawCluster) {
     let known = raw.members.keys().map(String::as_str);
     field.unknown("cluster member", name, known, "use a name from `cluster.members`");
-}
-
-fn data_options(
-    section: &Field<'_>,
-    raw: &raw::RawCluster,
-    base_dir: &Path,
-) -> Option<DataOptions> {
-    let durability = match raw.durability {
-        raw::RawDurability::Memory => Durability::Memory,
-        raw::RawDurability::Os => Durability::Os,
-        raw::RawDurability::Disk => Durability::Disk,
-    };
-    if raw.data_dir.is_empty() {
-        let is_reported = section.key("data_dir").is_reported();
-        if durability != Durability::Memory && !is_reported {
-            section.key("durability").error_with_help(
-                "a `durability` of `os` or `disk` requires `data_dir`",
-                Some("add a directory, such as `data_dir: /var/lib/tollgate`"),
-            );
-        }
-        return None;
-    }
-    Some(DataOptions { dir: base_dir.join(&raw.data_dir), durability })
 }
 
 fn refuse_without_members(section: &Field<'_>, raw: &raw::RawCluster) {

@@ -157,19 +157,27 @@ fn timers_leave_room_for_lost_heartbeats() {
 }
 
 #[test]
-fn durability_requires_data_dir() {
+fn data_directory_means_durability() {
+    use tollgate_raft::durable::Durability::{Disk, Memory, Os};
     let cluster = |more: &str| format!("{MEMBERS}, secret: '${{file:secret}}', {more}");
     let data = |more: &str| {
-        let config = read(&format!("cluster: {{{}}}", cluster(more))).unwrap();
+        let mut config = read(&format!("cluster: {{{}}}", cluster(more))).unwrap();
+        config.store_by_default_in(std::path::Path::new("/default"));
         config.cluster.unwrap().data
     };
-    assert_eq!(data("groups: 1"), None);
-    let durable = data("durability: disk, data_dir: state").unwrap();
-    assert_eq!(durable.durability, tollgate_raft::durable::Durability::Disk);
-    assert!(durable.dir.ends_with("state") && durable.dir.is_absolute());
-    assert_issues(&errors(&cluster("durability: os")), &["cluster.durability: `data_dir`"]);
-    let beside = data("data_dir: state").unwrap();
-    assert_eq!(beside.durability, tollgate_raft::durable::Durability::Memory);
+    for (keys, dir, durability) in [
+        ("groups: 1", "default", Os),
+        ("durability: disk", "default", Disk),
+        ("data_dir: state", "state", Os),
+        ("data_dir: ./off, durability: memory", "off", Memory),
+    ] {
+        let found = data(keys).unwrap();
+        assert!(found.dir.ends_with(dir) && found.dir.is_absolute(), "{keys}");
+        assert_eq!(found.durability, durability, "{keys}");
+    }
+    assert_eq!(data("data_dir: off"), None);
+    let errors = errors(&cluster("data_dir: off, durability: os"));
+    assert_issues(&errors, &["cluster.durability: `data_dir`"]);
 }
 
 /// The errors in `cluster.tls`, given certificates from two CAs.

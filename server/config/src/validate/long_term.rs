@@ -5,11 +5,10 @@ use std::sync::Arc;
 use tollgate_auth::LimitAttribute;
 use tollgate_core::limit::{Algorithm, Alignment, Calendar, Quota, Storage, Unit};
 
-use super::{Field, Inputs};
+use super::{Field, Inputs, storage};
 use crate::calendar::ZonedCalendar;
 use crate::raw::{
-    RawColdStart, RawConfig, RawDurability, RawLimit, RawMode, RawOnUnavailable,
-    RawRouteUnavailable,
+    RawColdStart, RawConfig, RawLimit, RawMode, RawOnUnavailable, RawRouteUnavailable,
 };
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
@@ -51,14 +50,6 @@ pub(super) fn validate(
     let mut events = config.webhooks.values().flat_map(|webhook| webhook.events());
     let notifies = events.any(|event| *event != WebhookEvent::RolloutEnded);
     (Quota { storage: Storage::Durable, notifies, ..quota }, calendar)
-}
-
-/// Warns if `ratelimit.calendar_month` counts in memory alone.
-pub(super) fn warn_of_volatile_months(root: &Field<'_>, config: &RawConfig) {
-    if let Some((_, help)) = missing_storage(config).filter(|_| config.ratelimit.calendar_month) {
-        let message = "a restart erases the counters of monthly limits";
-        root.key("ratelimit").key("calendar_month").warn(message, help);
-    }
 }
 
 fn calendar(field: &Field<'_>, raw: &RawLimit, quota: &Quota) -> Option<Arc<dyn Calendar>> {
@@ -147,28 +138,15 @@ fn chosen_key<'a>(name: &str, config: &'a RawConfig, raw: &'a RawLimit) -> Optio
 }
 
 fn require_storage(field: &Field<'_>, config: &RawConfig, inputs: &mut Inputs) {
-    let Some((section, help)) = missing_storage(config) else { return };
+    let Some(help) = storage::remedy_for_memory(config) else { return };
     let message = format!("a restart would erase the counters of limit `{}`", field.name());
     if config.is_for_other_processes() {
         let message = format!("a node cannot use this file: {message}");
-        let help = "ignore this if only edges and agents read the file; or else ".to_owned() + help;
+        let help = format!("ignore this if only edges and agents read the file; or else {help}");
         inputs.require(crate::Component::Node, field.issue(message).with_help(help));
-    } else if !field.section(section).is_reported() {
+    } else {
         field.reject(message, help);
     }
-}
-
-/// The section that lacks a setting for durable counters, and the line to add.
-fn missing_storage(config: &RawConfig) -> Option<(&'static str, &'static str)> {
-    let cluster = &config.cluster;
-    if cluster.members.is_empty() {
-        return config.node.data_dir.is_empty().then_some(("node", "add `node: {data_dir: data}`"));
-    }
-    let help = match cluster.data_dir.is_empty() {
-        true => "add `data_dir: data` and `durability: disk` to `cluster`",
-        false => "add `durability: disk` to `cluster`",
-    };
-    matches!(cluster.durability, RawDurability::Memory).then_some(("cluster", help))
 }
 
 #[cfg(test)]

@@ -7,14 +7,19 @@ use crate::validate::testing::{assert_issues, errors_in, parse_in};
 const NODE: &str = "node: {data_dir: data}\n";
 
 #[test]
-fn durable_limit_names_the_missing_line() {
-    let cluster = "cluster: {secret: '${env:PATH}', data_dir: d, members: {a: {address: 'a:1'}}}";
+fn durable_limit_refuses_only_chosen_memory() {
+    let cluster =
+        "cluster: {secret: '${env:PATH}', durability: memory, members: {a: {address: 'a:1'}}}";
     for limit in ["window: month", "window: never", "window: 1h, metered: true"] {
         let limits = format!("limits: {{a: {{by: [client], limit: 1, {limit}}}}}\n");
-        assert_issues(&errors_in(&limits), &["limits.a: `node: {data_dir: data}`"]);
+        assert_issues(&errors_in(&limits), &[""; 0]);
+        let errors = errors_in(&format!("{limits}node: {{data_dir: off}}"));
+        assert_issues(&errors, &["limits.a: `node.data_dir: off`"]);
         let errors = errors_in(&format!("{limits}{cluster}"));
-        assert!(errors.iter().any(|it| it.to_line().contains("`durability: disk`")), "{errors:?}");
-        assert_issues(&errors_in(&format!("{NODE}{limits}")), &[""; 0]);
+        assert!(
+            errors.iter().any(|it| it.to_line().contains("`cluster.durability`")),
+            "{errors:?}"
+        );
     }
 }
 
@@ -60,8 +65,8 @@ fn webhook_needs_a_safe_url_and_a_referenced_secret() {
 #[test]
 fn require_data_needs_a_directory() {
     assert_issues(
-        &errors_in("node: {require_data: true}"),
-        &["node.require_data: `node.data_dir`"],
+        &errors_in("node: {require_data: true, data_dir: off}"),
+        &["node.require_data: `node.data_dir: off`"],
     );
-    assert_issues(&errors_in("node: {require_data: true, data_dir: data}"), &[""; 0]);
+    assert_issues(&errors_in("node: {require_data: true}"), &[""; 0]);
 }

@@ -38,6 +38,7 @@ mod route_table;
 mod route_warnings;
 mod secret;
 mod sticky_cookie;
+mod storage;
 mod telemetry;
 mod traffic;
 mod transform;
@@ -164,7 +165,6 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
     exposure::refuse_empty_allow_lists(root, &raw.listeners);
     let renames = Arc::new(renames::validate(root, raw));
     let limits = limits::validate(root, raw, &renames.limits, bounds.entries_max, inputs);
-    long_term::warn_of_volatile_months(root, raw);
     let cluster = cluster::validate(root, &raw.cluster, &inputs.base_dir);
     if let Some(cluster) = &cluster {
         inputs.secret_tls = node_links::secret_tls(&root.key("cluster").key("secret"), cluster);
@@ -178,6 +178,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         telemetry: telemetry::validate(root, &raw.telemetry, &listeners),
         listeners,
         cluster,
+        default_data: storage::default_data(raw),
         agent: agent::validate(root, &raw.agent, inputs),
         feature_level_max: cluster::level_max(&raw.cluster),
         ratelimit_files: ratelimit_files(root, &raw.ratelimit_files, &inputs.base_dir),
@@ -190,6 +191,7 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
         deployment_warnings: Vec::new(),
         empty_files: Vec::new(),
         included: Included::default(),
+        file: None,
         file_hash: 0,
         unresolved: mem::take(&mut inputs.unresolved),
         referenced_files: mem::take(&mut inputs.files).into_iter().collect(),
@@ -198,19 +200,8 @@ fn sections(root: &Field<'_>, raw: &RawConfig, inputs: &mut Inputs) -> Config {
 
 fn node(root: &Field<'_>, config: &RawConfig, base_dir: &Path) -> Node {
     let (section, raw) = (root.key("node"), &config.node);
-    let data = (!raw.data_dir.is_empty()).then(|| base_dir.join(&raw.data_dir));
-    if data.is_some() && !config.cluster.members.is_empty() {
-        section
-            .key("data_dir")
-            .reject("`node.data_dir` cannot be used in a cluster", "use `cluster.data_dir`");
-    }
-    let has_dir = data.is_some() || !config.cluster.data_dir.is_empty();
-    if raw.require_data && !has_dir && !config.is_for_other_processes() {
-        section.key("require_data").reject(
-            "`node.require_data` needs a data directory",
-            "set `node.data_dir`, or `cluster.data_dir` in a cluster",
-        );
-    }
+    let data = storage::node_dir(&section, config, base_dir);
+    let requires_data = storage::requirement(&section, config);
     let workers = section.key("workers").integer(raw.workers);
     let drain_notice = section.key("shutdown_delay").duration(raw.shutdown_delay);
     Node {
@@ -218,7 +209,7 @@ fn node(root: &Field<'_>, config: &RawConfig, base_dir: &Path) -> Node {
         drain_notice,
         drain_timeout: section.key("drain_timeout").duration(raw.drain_timeout),
         data,
-        requires_data: raw.require_data,
+        requires_data,
     }
 }
 

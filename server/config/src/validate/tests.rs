@@ -72,7 +72,7 @@ fn an_empty_file_is_every_default() {
             drain_notice: Duration::from_secs(5),
             drain_timeout: Duration::from_secs(10),
             data: None,
-            requires_data: false
+            requires_data: None
         }
     );
     let Ledger { keys_max, bytes_max, reservations_max, .. } = config.ledger;
