@@ -27,6 +27,7 @@ mod log;
 mod maintenance;
 mod record;
 mod replay;
+mod requirement;
 mod rewrite;
 mod salvage;
 mod scavenge;
@@ -55,6 +56,7 @@ use self::listing::Listing;
 pub use self::log::DurableLog;
 pub use self::maintenance::{Maintenance, SYNC_INTERVAL, SnapshotThresholds};
 use self::replay::{RecoveredGroup, replay};
+pub use self::requirement::DataRequirement;
 pub use self::salvage::{SalvagedGroup, Tolerance, salvage, stored_level};
 use self::segments::Segments;
 pub use self::snapshots::{SnapshotFileError, SnapshotFiles};
@@ -183,6 +185,15 @@ pub enum RecoveryError {
     #[error("file {file} is missing")]
     Missing {
         /// The file's name.
+        file: String,
+    },
+    /// A segment was written after the file `end`.
+    #[error(
+        "file {file} is newer than file end, so the directory mixes two runs, as when an old copy \
+         is copied over newer files"
+    )]
+    Mixed {
+        /// The segment's name.
         file: String,
     },
     /// A file belongs to another group or cluster.
