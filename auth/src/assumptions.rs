@@ -90,7 +90,7 @@ impl LoggedRequest {
         if is_concurrent && !self.has_duration {
             return Some("durations");
         }
-        if limit.response_cost().is_some_and(|cost| cost.is_estimated_from_request) {
+        if limit.response_cost().is_some_and(|cost| cost.estimate == crate::EstimateSource::Body) {
             return Some("request bodies");
         }
         let of_keys = limit.by.iter().find_map(|(_, by)| self.missing_for_key(by, caller));

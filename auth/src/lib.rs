@@ -59,8 +59,8 @@ pub use self::identity::{
 };
 pub use self::issuer::Issuer;
 pub use self::limit::{
-    Cost, CostBasis, Estimate, FALLBACK_PREFIXES, HoldSettings, LimitAttribute, LimitInput,
-    Location, OnMissing, Price, REPORTS_END_KEY, ResponseCost, RouteLimit, Tier, Tiers,
+    Cost, CostBasis, Estimate, EstimateSource, FALLBACK_PREFIXES, HoldSettings, LimitAttribute,
+    LimitInput, Location, OnMissing, Price, REPORTS_END_KEY, ResponseCost, RouteLimit, Tier, Tiers,
     USER_FALLBACK_PREFIXES, Uncounted, UsageSource, ValueSource,
 };
 pub use self::policy::{

@@ -129,8 +129,10 @@ pub struct Settled {
     /// Hits that were spent.
     pub charged: u64,
     /// Hits that did not fit the limit and were not spent. This happens if the cost exceeded the
-    /// reservation, or if the limit was lowered. A limit with `overdraft` is charged in full.
+    /// reservation, or if the limit was lowered, and only on a limit with `overdraft: false`.
     pub uncharged: u64,
+    /// Whether an earlier commit had spent `charged` already, so this one changed nothing.
+    pub repeated: bool,
     /// The current status of each descriptor.
     pub statuses: Vec<Status>,
 }

@@ -144,7 +144,7 @@ impl<D: Decide> Reservation<D> {
     /// zero if the reservation holds nothing.
     ///
     /// # Errors
-    /// The same as for [`Reservation::commit`].
+    /// The same as for [`Reservation::commit`]. An expired reservation counts as unknown.
     pub async fn extend(&self, hold_for: Duration) -> Result<Duration, Error> {
         match &self.ticket {
             Some(ticket) => self.decider.extend(ticket, hold_for).await,
@@ -156,15 +156,17 @@ impl<D: Decide> Reservation<D> {
     /// A reservation that holds nothing charges nothing.
     ///
     /// To repeat a commit after an error, keep a clone of [`Reservation::ticket`] and pass it to
-    /// [`Decide::commit`]. The cost is charged once.
+    /// [`Decide::commit`]. The cost is charged once, also after the reservation has expired.
     ///
     /// # Errors
-    /// [`Reason::UnknownReservation`](crate::Reason::UnknownReservation) if the reservation has
-    /// expired or is already settled, or any other error of [`Decide::commit`].
+    /// [`Reason::UnknownReservation`](crate::Reason::UnknownReservation) if the reservation is
+    /// already settled, or any other error of [`Decide::commit`].
     pub async fn commit(self, hits: u64) -> Result<Settled, Error> {
         match &self.ticket {
             Some(ticket) => self.decider.commit(ticket, hits).await,
-            None => Ok(Settled { charged: 0, uncharged: hits, statuses: Vec::new() }),
+            None => {
+                Ok(Settled { charged: 0, uncharged: hits, repeated: false, statuses: Vec::new() })
+            }
         }
     }
 
@@ -175,7 +177,7 @@ impl<D: Decide> Reservation<D> {
     pub async fn cancel(self) -> Result<Settled, Error> {
         match &self.ticket {
             Some(ticket) => self.decider.cancel(ticket).await,
-            None => Ok(Settled { charged: 0, uncharged: 0, statuses: Vec::new() }),
+            None => Ok(Settled { charged: 0, uncharged: 0, repeated: false, statuses: Vec::new() }),
         }
     }
 }

@@ -131,8 +131,8 @@ pub fn extended(response: v1::ExtendResponse) -> Result<Duration, Error> {
 /// # Errors
 /// The same as for [`decision`].
 pub fn committed(response: v1::CommitResponse) -> Result<Settled, Error> {
-    let v1::CommitResponse { charged, uncharged, statuses: all } = response;
-    Ok(Settled { charged, uncharged, statuses: statuses(all)? })
+    let v1::CommitResponse { charged, uncharged, statuses: all, repeated } = response;
+    Ok(Settled { charged, uncharged, repeated, statuses: statuses(all)? })
 }
 
 /// Parses the response to a cancellation.
@@ -140,7 +140,12 @@ pub fn committed(response: v1::CommitResponse) -> Result<Settled, Error> {
 /// # Errors
 /// The same as for [`decision`].
 pub fn cancelled(response: v1::CancelResponse) -> Result<Settled, Error> {
-    Ok(Settled { charged: 0, uncharged: 0, statuses: statuses(response.statuses)? })
+    Ok(Settled {
+        charged: 0,
+        uncharged: 0,
+        repeated: false,
+        statuses: statuses(response.statuses)?,
+    })
 }
 
 fn is_allowed(verdict: i32) -> Result<bool, Error> {

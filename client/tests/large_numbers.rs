@@ -55,11 +55,11 @@ async fn rules_and_slots_take_large_numbers() {
 }
 
 #[tokio::test]
-async fn commit_reports_large_uncharged_hits() {
+async fn commit_charges_a_large_excess() {
     let fake = Fake::new().limit("large", LIMIT, MINUTE);
     let reservation = fake.reserve(&Check::limit("large")).await.unwrap();
     let settled = reservation.commit(LIMIT + 5 * BILLION).await.unwrap();
-    assert_eq!([settled.charged, settled.uncharged], [LIMIT, 5 * BILLION]);
+    assert_eq!([settled.charged, settled.uncharged], [LIMIT + 5 * BILLION, 0]);
 }
 
 #[tokio::test]

@@ -146,7 +146,8 @@ impl Bills {
         self.0[kind as usize].by_id.range(range).map(|(_, bill)| bill)
     }
 
-    pub(crate) fn get(&self, kind: BillKind, id: BillId) -> Option<&Bill> {
+    /// The bill of this kind and ID.
+    pub fn get(&self, kind: BillKind, id: BillId) -> Option<&Bill> {
         self.0[kind as usize].by_id.get(&id)
     }
 

@@ -112,6 +112,8 @@ pub enum Command {
         holds: Vec<HoldOp>,
         /// Whether the request passes.
         combiner: Combiner,
+        /// Whether a [`Command::Settle`] still counts after the holds have expired.
+        accepts_late_commit: bool,
     },
     /// Lists a reservation's parts: [`Reply::Described`].
     Describe {

@@ -6,8 +6,10 @@
 mod admission;
 mod billing;
 mod charging;
+mod commit;
 mod indirect;
 mod lapse;
+mod maintenance;
 mod overflow;
 
 use std::collections::BTreeMap;
@@ -19,11 +21,10 @@ use self::charging::{charge, read_locked};
 pub(crate) use self::charging::{inspect, preview};
 use self::indirect::Resolved;
 pub use self::lapse::restore_admission;
+use self::maintenance::{reset, update_account};
 use crate::bill::Bill;
-use crate::bucket::{Bucket, Outcome, TopUpError};
-use crate::command::{
-    AccountUpdate, ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply,
-};
+use crate::bucket::{Outcome, TopUpError};
+use crate::command::{ChargeOp, Combiner, Command, CommandError, HoldOp, LeaseOp, Reply};
 use crate::key::{HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 use crate::reservation::{HOLD_MAX, HOLD_MIN, Reservation, ReservationKind, Reservations};
@@ -50,7 +51,7 @@ pub trait LedgerState {
     /// first call may advance that time, so that a wait for a lock does not shorten a hold.
     fn reservations(&mut self) -> (&mut Reservations, Now);
 
-    /// Announces the next state of a [durable](Reservation::is_durable) admission, or its end. A
+    /// Announces the next state of a [durable](Reservation::is_durable) reservation, or its end. A
     /// journal writes it together with the changes under the next [lock](Self::lock).
     fn record(&mut self, _: ReservationId, _: Option<&Reservation>) {}
 
@@ -83,20 +84,15 @@ pub fn execute(state: &mut impl LedgerState, command: &Command) -> Result<Reply,
         Command::Penalize { charges } => {
             for_each_shard(state, charges, |shard, op| shard.penalize(op, now))
         }
-        Command::Hold { id, hold_for, holds, combiner } => {
-            hold(state, *id, *hold_for, holds, combiner)
+        Command::Hold { id, hold_for, holds, combiner, accepts_late_commit } => {
+            hold(state, *id, *hold_for, holds, combiner, *accepts_late_commit)
         }
-        Command::Describe { id } => Ok(Reply::Described(find_open(state, *id)?.1)),
+        Command::Describe { id } => match commit::find(state, *id) {
+            Some(reservation) => Ok(Reply::Described(reservation.parts)),
+            None => Ok(Reply::Described(find_open(state, *id)?.1)),
+        },
         Command::Settle { id, hits, quotas } => settle(state, *id, *hits, quotas),
-        Command::Release { id } => {
-            let (hold, parts) = find_open(state, *id)?;
-            let released = release(state, hold, &parts);
-            let reply = close(state, *id, parts, released)?;
-            if let Reply::Settled { reservation, .. } = &reply {
-                lapse::keep(state, reservation, None);
-            }
-            Ok(reply)
-        }
+        Command::Release { id } => cancel(state, *id),
         Command::Extend { id, hold_for } => extend(state, *id, *hold_for),
         Command::Admit { id, holds, charges } => admit(state, *id, holds, charges),
         Command::UpdateHolds { updates } => {
@@ -167,6 +163,7 @@ fn hold(
     hold_for: Duration,
     holds: &[HoldOp],
     combiner: &Combiner,
+    accepts_late_commit: bool,
 ) -> Result<Reply, CommandError> {
     let now = make_room(state, id, Reservation::holds_weight(holds, combiner))?;
     let hold = HoldKey { end: now.log.plus(hold_for.clamp(HOLD_MIN, HOLD_MAX)), id };
@@ -179,7 +176,11 @@ fn hold(
     let is_held = passes(&outcomes);
     holds.report(&mut outcomes);
     if is_held {
-        let reservation = Reservation::from_holds(hold, &holds.ops, &outcomes, combiner.clone());
+        let mut reservation =
+            Reservation::from_holds(hold, &holds.ops, &outcomes, combiner.clone());
+        if accepts_late_commit {
+            commit::accept_late(state, &mut reservation);
+        }
         state.reservations().0.insert(reservation);
     }
     Ok(Reply::Held { id, outcomes, is_held })
@@ -194,8 +195,10 @@ fn make_room(
 ) -> Result<Now, CommandError> {
     let (open, now) = state.reservations();
     match open.get(id) {
-        // Senders never reuse an id, so keep the open reservation.
-        Some(same) if same.expiry > now.log => return Err(CommandError::Malformed),
+        // Keep the open reservation. Only a reused idempotency key repeats the ID of an ended one.
+        Some(same) if same.expiry > now.log && (same.is_admission() || !same.is_lapsed()) => {
+            return Err(CommandError::Malformed);
+        }
         Some(_) => discard(state, id),
         None => {}
     }
@@ -250,6 +253,9 @@ fn settle(
     quotas: &[(Key, Quota)],
 ) -> Result<Reply, CommandError> {
     let current: BTreeMap<_, _> = quotas.iter().copied().collect();
+    if let Some(reservation) = commit::find(state, id) {
+        return commit::settle(state, reservation, hits, &current);
+    }
     let (hold, mut parts) = find_from_api(state, id)?;
     if overflow::has_pair(&parts) {
         parts = overflow::divide_held(state, id);
@@ -261,6 +267,19 @@ fn settle(
     let (keys, now) = (parts.iter().map(|part| part.key), state.now());
     let settled = store::settle(&mut state.lock(keys), &parts, hold, hits, now);
     close(state, id, parts, settled)
+}
+
+fn cancel(state: &mut impl LedgerState, id: ReservationId) -> Result<Reply, CommandError> {
+    if let Some(reservation) = commit::find(state, id) {
+        return commit::cancel(state, reservation);
+    }
+    let (hold, parts) = find_open(state, id)?;
+    let released = release(state, hold, &parts);
+    let reply = close(state, id, parts, released)?;
+    if let Reply::Settled { reservation, .. } = &reply {
+        lapse::keep(state, reservation, None);
+    }
+    Ok(reply)
 }
 
 fn release(
@@ -327,43 +346,9 @@ pub(crate) fn expire(state: &mut impl LedgerState, id: ReservationId) {
     lapse::keep(state, &expired, None);
     // The expiry error is expected.
     drop(release(state, expired.hold_key(), &expired.parts));
-}
-
-fn update_account(state: &mut impl LedgerState, update: &AccountUpdate) {
-    let key = update.key;
-    let now = state.now();
-    // As for a reset, a miss must only read.
-    if state.read(key, |shard| shard.accounts().get(key).is_some()) == Some(true)
-        && let Some(shard) = state.lock([key]).shard(key)
-    {
-        shard.update_account(update, now);
+    if expired.kind == ReservationKind::Committable {
+        commit::keep(state, expired);
     }
-}
-
-/// Removes a bucket, and returns it with its text.
-fn reset(
-    state: &mut impl LedgerState,
-    key: Key,
-    keeps_refunds: bool,
-) -> Option<(Bucket, Box<str>)> {
-    // A replica's shard takes new bounds when it is locked, so a miss must only read.
-    state.read(key, |shard| shard.slot(key).map(drop))??;
-    let mut shards = state.lock([key]);
-    let shard = shards.shard(key)?;
-    let mut previous = shard.slot(key).map(|slot| (slot.bucket.clone(), slot.text.into()));
-    if keeps_refunds {
-        shard.keep_refundable(key);
-    }
-    shard.reset(key);
-    // The reply must stay small, and nobody reads these from it.
-    if let Some((Bucket::Account(account), _)) = &mut previous
-        && account.itemizes_totals
-    {
-        account.grants = None;
-        account.past_lines = None;
-        account.refundable.clear();
-    }
-    previous
 }
 
 #[cfg(test)]
@@ -372,6 +357,8 @@ mod admission_tests;
 mod ban_tests;
 #[cfg(test)]
 mod billing_tests;
+#[cfg(test)]
+mod commit_tests;
 #[cfg(test)]
 mod debt_tests;
 #[cfg(test)]

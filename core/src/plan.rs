@@ -174,16 +174,6 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Lets limits that have `overdraft` record the hits that they deny.
-    #[inline]
-    pub fn allow_overdraft(&mut self) {
-        for Operation { quota, limit, .. } in &mut self.operations {
-            if limit.is_some_and(|limit| limit.overdraft) {
-                *quota = quota.with_overdraft();
-            }
-        }
-    }
-
     /// Plans each descriptor against its inline limit; one without a limit is denied.
     fn inline(set: &LimitSet, request: &Request<'a>) -> Self {
         let mut plan = Self::default();

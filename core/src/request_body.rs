@@ -24,6 +24,10 @@ pub const REQUEST_SIZE_KEY: &str = "tollgate.request_size";
 /// Present if the request has no body. It stands for every other entry, as an empty list.
 pub const NO_BODY_KEY: &str = "tollgate.no_body";
 
+/// Present if the edge will switch protocols, so that messages can follow instead of a body. The
+/// decision does not get the hop-by-hop header that shows this.
+pub const UPGRADE_KEY: &str = "tollgate.upgrade";
+
 /// Bytes of one entry's values, which travel to a node in one small message.
 pub const VALUE_BYTES_MAX: usize = 4 << 10;
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use http::header::CONTENT_TYPE;
 use http_body::Body as _;
+use tollgate_core::request_body::UPGRADE_KEY;
 use tollgate_runtime::boxed::out_of_line;
 
 use crate::body_reader::{BodyReader, BodyReading, RequestBody};
@@ -49,10 +50,13 @@ impl<D: Decide> Edge<D> {
         parts: &mut RequestParts,
         exchange: &mut Exchange<'_, D::Snapshot>,
     ) -> Result<EdgeVerdict, EdgeError> {
-        let body = match &admission.body {
+        let mut body = match &admission.body {
             Some(reader) => out_of_line(|| self.read_body(reader, ctx, parts, exchange)).await?,
             None => BodyReading::default(),
         };
+        if admission.holds && parts.upgrade.is_some() {
+            body.context.push((UPGRADE_KEY.into(), "[]".to_owned()));
+        }
         // Taken first, because a booked hit cannot be turned into a denial.
         let permit = admission.queues.then(|| self.admission.waiting.try_acquire().ok()).flatten();
         let state = AdmissionState {

@@ -51,7 +51,8 @@ fn scan(
 fn check_request(body: &[u8]) {
     for format in UsageFormat::ALL {
         if let Some(size) = request_size(format, body) {
-            assert!(size.choices >= 1 && size.model.len() <= 128 && size.output_cap != Some(0));
+            assert!(size.choices >= 1 && size.model.len() <= 128);
+            assert!(size.output_cap != Some(0) || format == UsageFormat::Anthropic);
         }
         if let Ok(prompt) = read_prompt(format, body) {
             assert!(prompt.tokens <= body.len() as u64);

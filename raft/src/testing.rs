@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{ChargeOp, GroupBounds};
+use tollgate_core::command::{ChargeOp, DecisionTag, GroupBounds};
 use tollgate_core::key::{DomainTag, KeySecret};
 use tollgate_core::replica::{Batch, Replica, Usage};
 use tollgate_core::time::{Clock, MajorityTime, Monotonic, NANOS_PER_SECOND, Now, Wall};
@@ -257,6 +257,10 @@ impl GroupHandle for MemoryGroupHandle {
 
     fn usage_by_limit(&self) -> BTreeMap<DomainTag, Usage> {
         self.group.read(Replica::usage_by_limit)
+    }
+
+    fn has_decided(&self, tag: DecisionTag) -> bool {
+        self.group.read(|replica| replica.has_decided(tag))
     }
 
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {

@@ -14,7 +14,7 @@ impl RouteLimit {
             }
             _ => None,
         });
-        let size = self.response_cost().filter(|cost| cost.is_estimated_from_request);
+        let size = self.response_cost().filter(|cost| cost.is_estimated_from_request());
         let named = self.all_expressions().flat_map(Policy::body_keys);
         counted.chain(named).chain(size.map(|_| REQUEST_SIZE_KEY))
     }

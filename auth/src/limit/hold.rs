@@ -5,10 +5,13 @@ use std::time::Duration;
 use tollgate_core::descriptor::{HITS_MAX, Override};
 use tollgate_core::limit::Overflow;
 use tollgate_core::request_body::{BodyFault, REQUEST_SIZE_KEY};
-use tollgate_core::response::{ResponseSummary, Usage};
+use tollgate_core::response::{ResponseSummary, Usage, UsageFormat};
 
 use super::field_mask::masks_usage;
-use super::{Cost, Estimate, LimitInput, ResponseCost, RouteLimit, Uncounted};
+use super::stored_response::generates_nothing;
+use super::{
+    Cost, Estimate, EstimateSource, LimitInput, ResponseCost, RouteLimit, Uncounted, UsageSource,
+};
 use crate::body::{self, BodyError};
 use crate::policy::Values;
 use crate::reasons;
@@ -20,6 +23,10 @@ pub const REPORTS_END_KEY: &str = "tollgate.reports_end";
 /// Bytes of the variables that one cost saves. Those of all of a route's limits travel through
 /// Envoy in one descriptor value, and a client must not be able to make that too long.
 const SAVED_BYTES_MAX: usize = 384;
+
+/// A guess that nobody has configured takes at most this part of a quota. One that took all of a
+/// small quota would deny every request after the first.
+const GUESSES_PER_QUOTA_MIN: u64 = 10;
 
 /// The headers with which a caller can shorten Envoy's timeout.
 const DEADLINE_HEADERS: [&str; 3] =
@@ -66,6 +73,9 @@ impl RouteLimit {
 
     /// The slots or hits that a request holds.
     pub(super) fn held_hits(&self, input: &LimitInput<'_>) -> Result<u64, Uncounted> {
+        if self.response_cost().is_some_and(|cost| generates_nothing(cost, input)) {
+            return Err(Uncounted::Skipped("usage"));
+        }
         let hits = self.cost_of(input)?;
         if input.request.context_value(REPORTS_END_KEY).is_none_or(|value| value == "false") {
             let message = format!(
@@ -91,7 +101,7 @@ impl RouteLimit {
             let message = "the request's body lacks a valid member that its cost needs";
             return Err(self.refuse(reasons::INVALID_COST, message));
         }
-        let (hits, is_default) = match cost.is_estimated_from_request {
+        let (hits, is_default) = match cost.is_estimated_from_request() {
             true => self.estimate_from_request(cost, &saved, hits, input)?,
             false => (hits, !matches!(self.cost, Cost::Expression(_))),
         };
@@ -101,7 +111,10 @@ impl RouteLimit {
         let quota = if let Some(Override::Tier(quota)) = own { Some(quota) } else { self.quota };
         let max = quota.filter(|it| is_default && !it.window.is_endless());
         let max = max.filter(|it| it.limit > 0 || !self.overflow.is_paired());
-        let max = max.map_or(HITS_MAX, |quota| quota.ceiling());
+        let mut max = max.map_or(HITS_MAX, |quota| quota.ceiling());
+        if cost.estimate == EstimateSource::BodyIfReadable && max < HITS_MAX {
+            max /= GUESSES_PER_QUOTA_MIN;
+        }
         Ok(hits.min(max).max(1))
     }
 
@@ -114,9 +127,11 @@ impl RouteLimit {
         default_cap: u64,
         input: &LimitInput<'_>,
     ) -> Result<(u64, bool), Uncounted> {
+        let is_optional = cost.estimate == EstimateSource::BodyIfReadable;
         let size = match body::entry::<String>(input.request, REQUEST_SIZE_KEY) {
             Ok(size) if size.is_empty() => Some(Default::default()),
             Ok(size) => <[String; 4]>::try_from(size).ok(),
+            Err(_) if is_optional => Some(Default::default()),
             Err(error @ (BodyError::Unavailable | BodyError::Fault(BodyFault::TooLarge))) => {
                 return Err(self.reject(error.to_denial("the size of the request").into()));
             }
@@ -130,6 +145,10 @@ impl RouteLimit {
         let is_binding = !cap.starts_with('+');
         let [bytes, cap, choices] = [bytes, cap, choices].map(|text| text.parse::<u64>().ok());
         let cap = cap.filter(|cap| is_binding || *cap > default_cap);
+        let is_embedding = cost.usage == Some(UsageSource::Format(UsageFormat::OpenAiEmbeddings));
+        // An embedding has no output, so the default only stands in for a prompt of unknown size.
+        let default_cap =
+            if is_optional && is_embedding && bytes.is_some() { 0 } else { default_cap };
         let output = cap.unwrap_or(default_cap).saturating_mul(choices.unwrap_or(1)).min(HITS_MAX);
         let usage = Usage { input: bytes.unwrap_or(0), output, model, ..Usage::default() };
         let response = ResponseSummary { status: Some(200), ..ResponseSummary::default() };

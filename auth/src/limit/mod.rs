@@ -11,6 +11,7 @@ mod merge;
 mod quotas;
 mod response_cost;
 mod source;
+mod stored_response;
 mod tiers;
 
 use std::borrow::Cow;
@@ -27,7 +28,9 @@ pub use self::attribute::{FALLBACK_PREFIXES, LimitAttribute, USER_FALLBACK_PREFI
 pub use self::hold::{HoldSettings, REPORTS_END_KEY};
 pub use self::input::LimitInput;
 pub(crate) use self::merge::{Surcharge, merge_limits};
-pub use self::response_cost::{CostBasis, Estimate, Price, ResponseCost, UsageSource};
+pub use self::response_cost::{
+    CostBasis, Estimate, EstimateSource, Price, ResponseCost, UsageSource,
+};
 use self::source::ValueFault;
 pub use self::source::{Location, ValueSource};
 pub use self::tiers::{Tier, Tiers};

@@ -19,8 +19,20 @@ pub struct ResponseCost {
     pub expression: Arc<Expression>,
     /// The source of `usage`, if the expression reads it.
     pub usage: Option<UsageSource>,
-    /// Whether the estimate is the cost of the request's size and output cap.
-    pub is_estimated_from_request: bool,
+    /// Where the estimate comes from.
+    pub estimate: EstimateSource,
+}
+
+/// The source of the hits that a request holds until its cost is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EstimateSource {
+    /// A number or an expression of the route.
+    Route,
+    /// The cost of the request's size and output cap. A request with an unreadable body is refused.
+    Body,
+    /// Likewise, but an unreadable body counts as one without a cap. This is the default, which must
+    /// also work behind proxies that send no body.
+    BodyIfReadable,
 }
 
 /// The place where a response reports its usage.
@@ -96,6 +108,11 @@ impl CostBasis {
 }
 
 impl ResponseCost {
+    /// Whether the estimate is the cost of the request's size and output cap.
+    pub fn is_estimated_from_request(&self) -> bool {
+        self.estimate != EstimateSource::Route
+    }
+
     /// The parts of a response that these costs read.
     pub fn selection<'a>(costs: impl IntoIterator<Item = &'a Self>) -> ResponseSelection {
         let mut all = ResponseSelection::default();
@@ -132,7 +149,7 @@ impl ResponseCost {
             Some(text) => Some(UsageSource::parse(text)?),
             None => None,
         };
-        Some(Self { expression, usage, is_estimated_from_request: false })
+        Some(Self { expression, usage, estimate: EstimateSource::Route })
     }
 
     /// The hits that a request is charged: the table "The charge" of

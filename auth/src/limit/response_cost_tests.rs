@@ -19,7 +19,7 @@ fn settle(
     let identity = &Identity { tier: Some("pro".into()), ..Identity::default() };
     let input = LimitInput { request, identity, route: "r", now: Wall::default() };
     let saved = input.evaluate(|context| expression.save(context));
-    let cost = ResponseCost { expression, usage, is_estimated_from_request: false };
+    let cost = ResponseCost { expression, usage, estimate: EstimateSource::Route };
     cost.settle(
         &Estimate {
             limit: String::new(),

@@ -230,7 +230,13 @@ impl Store {
         parsed.with_plan(&SECRET, Charge::Hits, |plan, request| {
             let hold_for = hold_for.unwrap_or_else(|| v1::default_hold(plan));
             let (holds, combiner) = (plan.holds(request, &SECRET), plan.combiner(MODES));
-            let reply = self.execute(Command::Hold { id, hold_for, holds, combiner });
+            let reply = self.execute(Command::Hold {
+                id,
+                hold_for,
+                holds,
+                combiner,
+                accepts_late_commit: true,
+            });
             let Reply::Held { outcomes, is_held, .. } = reply else { return Err(failure(&reply)) };
             let ticket = Ticket::new(id.to_string(), hold_for).filter(|_| is_held);
             Ok((decision(plan, &outcomes, parsed)?, ticket))
@@ -239,14 +245,21 @@ impl Store {
 
     fn settle(&mut self, ticket: &Ticket, hits: Option<u64>) -> Result<Settled, Error> {
         let reply = match (ticket.id().parse(), hits) {
-            (Ok(id), Some(hits)) => self.execute(Command::Settle { id, hits, quotas: Vec::new() }),
+            (Ok(id), Some(hits)) => match self.execute(Command::Describe { id }) {
+                Reply::Described(parts) => {
+                    let quotas = parts.iter().map(|part| (part.key, part.quota.with_overdraft()));
+                    self.execute(Command::Settle { id, hits, quotas: quotas.collect() })
+                }
+                failed => failed,
+            },
             (Ok(id), None) => self.execute(Command::Release { id }),
             (Err(_), _) => Reply::Failed(CommandError::UnknownReservation),
         };
         let Reply::Settled { settled, reservation } = reply else { return Err(failure(&reply)) };
         let statuses = v1::statuses(&reservation.statuses(&settled.outcomes), None);
         let (charged, uncharged) = (settled.charged, settled.uncharged);
-        wire::committed(v1::CommitResponse { charged, uncharged, statuses })
+        let repeated = reservation.is_committed();
+        wire::committed(v1::CommitResponse { charged, uncharged, statuses, repeated })
     }
 }
 

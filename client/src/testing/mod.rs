@@ -2,7 +2,7 @@
 //!
 //! The fake uses the node's code for algorithms, validation, reservations and idempotency keys. The
 //! test supplies the limits, and any [keys](Fake::key) and [routes](Fake::route). The fake does not
-//! support shadow mode, penalties, overdrafts, descriptor trees, tiers' quotas or expressions.
+//! support shadow mode, penalties, `overdraft: false`, descriptor trees, tiers' quotas or expressions.
 //!
 //! ```
 //! use std::time::Duration;

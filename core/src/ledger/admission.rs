@@ -53,7 +53,7 @@ pub fn update_hold(state: &mut impl LedgerState, update: &HoldUpdate) -> UpdateR
         return UpdateResult::Unknown;
     };
     let costs = match &update.action {
-        _ if admission.kind == ReservationKind::Api => {
+        _ if !admission.is_admission() => {
             open.insert(admission);
             return UpdateResult::Unknown;
         }

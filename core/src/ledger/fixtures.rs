@@ -93,7 +93,13 @@ impl Ledger {
     /// Reserves for ten seconds, as the decision API does.
     pub(super) fn reserve(&mut self, number: u64, holds: &[ChargeOp]) -> bool {
         let (combiner, holds) = (Combiner::all_of(holds.len()), hold_ops(holds, false));
-        let command = Command::Hold { id: id(number), hold_for: SECOND * 10, holds, combiner };
+        let command = Command::Hold {
+            id: id(number),
+            hold_for: SECOND * 10,
+            holds,
+            combiner,
+            accepts_late_commit: true,
+        };
         matches!(self.run(command), Reply::Held { is_held: true, .. })
     }
 

@@ -5,7 +5,7 @@
 //! total never rises, and no hit is on two invoices.
 
 use super::admission::{estimate, final_cost, insert};
-use super::{LedgerState, overflow};
+use super::{LedgerState, commit, overflow};
 use crate::bucket::Outcome;
 use crate::command::{FinalCost, UpdateResult};
 use crate::key::HoldKey;
@@ -14,7 +14,11 @@ use crate::store::{self, Cost, Part, Shard, Shards as _};
 use crate::time::Now;
 
 /// Continues an admission from a journal, which has only the durable counters, and no renewals.
+/// A reservation of the decision API loses its holds, and still takes its commit.
 pub fn restore_admission(state: &mut impl LedgerState, mut admission: Reservation) {
+    if !admission.is_admission() {
+        return commit::keep(state, admission);
+    }
     let (_, now) = state.reservations();
     admission.parts.retain(|part| part.quota.is_durable() || part.quota.overflow.is_paired());
     if !admission.is_lapsed() {
@@ -33,7 +37,7 @@ pub fn restore_admission(state: &mut impl LedgerState, mut admission: Reservatio
 
 /// Keeps the budgets of an admission whose holds end before its request.
 pub(super) fn keep(state: &mut impl LedgerState, ended: &Reservation, charged_at: Option<Now>) {
-    if ended.kind == ReservationKind::Api {
+    if !ended.is_admission() {
         return;
     }
     let budgets = ended.parts.iter().filter(|Part { quota, .. }| {

@@ -86,7 +86,13 @@ fn undecided_request_moves_no_cost() {
         let mut ledger = Ledger::new();
         let holds = pair(9).map(|op| HoldOp { op, is_fixed: true, name: None }).to_vec();
         let (hold_for, combiner) = (SECOND * 12, Combiner::all_of(2));
-        ledger.run(Command::Hold { id: id(1), hold_for, holds, combiner });
+        ledger.run(Command::Hold {
+            id: id(1),
+            hold_for,
+            holds,
+            combiner,
+            accepts_late_commit: false,
+        });
         ledger.charge(&pair(4));
         if is_allowed {
             ledger.commit(1, 0);

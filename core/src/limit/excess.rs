@@ -41,3 +41,26 @@ impl Excess {
         }
     }
 }
+
+/// The hits that a limit records although they do not fit, when a caller reports them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Overdraft {
+    /// None, because callers send their costs before the work.
+    Off,
+    /// Commits, and the `hits_addend` of rate-limit calls. Nothing in such a call shows whether
+    /// Envoy sends it before the request or after it.
+    Costs,
+    /// Also the single hit of a rate-limit call without `hits_addend`.
+    All,
+}
+
+impl From<Option<bool>> for Overdraft {
+    /// Reads the setting `overdraft`.
+    fn from(setting: Option<bool>) -> Self {
+        match setting {
+            Some(false) => Self::Off,
+            None => Self::Costs,
+            Some(true) => Self::All,
+        }
+    }
+}

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 pub use algorithm::Algorithm;
 pub use calendar::{Calendar, Day, Period};
-pub use excess::Excess;
+pub use excess::{Excess, Overdraft};
 pub use legacy::LegacyRules;
 pub use mode::Mode;
 pub use overflow::Overflow;
@@ -65,8 +65,8 @@ pub struct Limit {
     pub mode: Mode,
     /// The longest delay that a caller may get instead of a denial.
     pub wait: Duration,
-    /// Whether rate-limit calls and commits record hits beyond the limit as debt.
-    pub overdraft: bool,
+    /// The hits beyond the limit that rate-limit calls and commits record as debt.
+    pub overdraft: Overdraft,
     /// Whether response headers omit the limit.
     pub is_hidden: bool,
     /// The boundaries of its windows, unless they have a fixed length.
@@ -134,7 +134,7 @@ impl Limit {
             on_unavailable: OnUnavailable::default(),
             mode: Mode::default(),
             wait: Duration::ZERO,
-            overdraft: false,
+            overdraft: Overdraft::Off,
             is_hidden: false,
             calendar: None,
             thresholds: None,

@@ -93,6 +93,13 @@ impl Decisions {
         result
     }
 
+    /// Whether an attempt of this step of a decision has a reply.
+    pub fn has_reply(&self, tag: DecisionTag) -> bool {
+        let parts = (tag.sequence, tag.step, 0)..=(tag.sequence, tag.step, u8::MAX);
+        let session = self.sessions.get(&tag.session);
+        session.is_some_and(|session| session.replies.range(parts).next().is_some())
+    }
+
     /// The sessions, by ID.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &DecisionSession)> {
         self.sessions.iter().map(|(id, session)| (*id, &**session))

@@ -110,7 +110,13 @@ pub(super) fn with_key(key: &str, request: u64, call: Call) -> Call {
 pub(super) fn hold(number: u64, limit: u64, hits: u64, hold_for: Duration) -> Call {
     let op = charge_op(limit, Charge::Hits(hits));
     let holds = vec![HoldOp { op, is_fixed: false, name: Some("name".into()) }];
-    call(Command::Hold { id: id(number), hold_for, holds, combiner: combiner(1) })
+    call(Command::Hold {
+        id: id(number),
+        hold_for,
+        holds,
+        combiner: combiner(1),
+        accepts_late_commit: false,
+    })
 }
 
 pub(super) fn batch(nanos: u64, calls: Vec<Call>) -> Batch {
@@ -216,7 +222,13 @@ fn hold_command() -> impl Strategy<Value = Command> {
         let combiner = combiner(all.len());
         let holds = all.into_iter().map(|op| HoldOp { op, is_fixed, name: None });
         let (id, hold_for) = (id(number), Duration::from_millis(millis));
-        Command::Hold { id, hold_for, holds: holds.collect(), combiner }
+        Command::Hold {
+            id,
+            hold_for,
+            holds: holds.collect(),
+            combiner,
+            accepts_late_commit: id.high() % 2 == 0,
+        }
     })
 }
 

@@ -36,7 +36,7 @@ use self::sessions::Sessions;
 use self::state::State;
 use crate::bill::Bills;
 use crate::bucket::Bucket;
-use crate::command::{Atomicity, Call, ChargeOp, Command, CommandError, GroupBounds};
+use crate::command::{Atomicity, Call, ChargeOp, Command, CommandError, DecisionTag, GroupBounds};
 use crate::key::{DomainTag, HoldKey, Key, ReservationId};
 use crate::limit::Quota;
 pub use crate::reservation::PARTITIONS as RESERVATION_PARTS;
@@ -262,6 +262,11 @@ impl Replica {
     /// A dry run of independent charges at the latest time.
     pub fn preview(&self, charges: &[ChargeOp]) -> Preview {
         crate::ledger::preview(&self.state, charges, &Atomicity::Independent)
+    }
+
+    /// Whether an attempt of this step of a decision was executed.
+    pub fn has_decided(&self, tag: DecisionTag) -> bool {
+        self.decisions.has_reply(tag)
     }
 
     /// The held hits of `key` at the latest time.

@@ -38,7 +38,7 @@ impl Model {
                 let charged = store::charge_all_or_none(&mut self.shard, charges, now, passes);
                 charged.map_or_else(refused, Reply::Outcomes)
             }
-            Command::Hold { id, hold_for, holds, combiner } => {
+            Command::Hold { id, hold_for, holds, combiner, .. } => {
                 self.open.retain(|_, reservation| reservation.expiry > now.log);
                 if self.open.contains_key(id) {
                     return Some(Reply::Failed(CommandError::Malformed));
@@ -106,7 +106,10 @@ impl Model {
 fn local() -> impl Strategy<Value = Command> {
     command().prop_filter_map("a lone node executes it", |command| match command {
         Command::Settle { id, hits, .. } => Some(Command::Settle { id, hits, quotas: Vec::new() }),
-        Command::Charge { .. } | Command::Hold { .. } | Command::Release { .. } => Some(command),
+        Command::Hold { id, hold_for, holds, combiner, .. } => {
+            Some(Command::Hold { id, hold_for, holds, combiner, accepts_late_commit: false })
+        }
+        Command::Charge { .. } | Command::Release { .. } => Some(command),
         Command::Reset { .. } => Some(command),
         _ => None,
     })

@@ -31,8 +31,14 @@ pub const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 /// The time for which a slot or an admission lasts without a renewal. With the sweep and an
 /// election, a dead holder's slots are free within 30 seconds.
 pub const HOLD_TERM: Duration = Duration::from_secs(25);
-/// The time for which a lapsed admission waits for its costs: longer than any outage or stream.
+
+/// The time for which a lapsed admission or a billed reservation waits for its costs: longer than
+/// any outage or stream.
 pub const LAPSED_TERM: Duration = Duration::from_secs(7 * 86_400);
+
+/// The time for which a committed reservation recognizes a repeat, and an unbilled one waits for
+/// its commit. It is below [`LAPSED_TERM`], so a full table drops these before any unpaid bill.
+pub const ENDED_TERM: Duration = Duration::from_secs(86_400);
 
 /// Part capacity of the table per unit of reservation capacity; a descriptor that matches no limit
 /// counts as one. Most have one or two; without this bound requests of a hundred descriptors would
@@ -57,8 +63,17 @@ pub struct Reservation {
 /// The origin and state of a reservation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReservationKind {
-    /// A caller of the decision API made it. Expiry frees its holds.
+    /// A [`Hold`](crate::command::Command::Hold) made it. Expiry frees its holds, and ends it.
     Api,
+    /// Likewise, but expiry makes it [overdue](Self::Overdue).
+    Committable,
+    /// It has expired. It holds nothing, and only waits for its commit.
+    Overdue,
+    /// Its commit is billed. It holds nothing, and only recognizes a repeat of that commit.
+    Committed {
+        /// The hits that the commit has spent.
+        charged: u64,
+    },
     /// This group has admitted a route's request, but another may deny it, or the reply may be lost.
     /// Expiry frees its holds.
     Admitted,
@@ -96,10 +111,23 @@ impl Reservation {
         self.parts.len().max(self.combiner.items.len())
     }
 
-    /// Whether it is [`ReservationKind::Lapsed`].
+    /// Whether its holds have ended.
     #[inline]
     pub const fn is_lapsed(&self) -> bool {
-        matches!(self.kind, ReservationKind::Lapsed { .. })
+        use ReservationKind::{Committed, Lapsed, Overdue};
+        matches!(self.kind, Lapsed { .. } | Overdue | Committed { .. })
+    }
+
+    /// Whether a route made it for a request.
+    #[inline]
+    pub const fn is_admission(&self) -> bool {
+        use ReservationKind::{Admitted, Lapsed, Running};
+        matches!(self.kind, Admitted | Running | Lapsed { .. })
+    }
+
+    /// Whether an earlier commit has ended it.
+    pub const fn is_committed(&self) -> bool {
+        matches!(self.kind, ReservationKind::Committed { .. })
     }
 
     /// Whether it still holds its hits at `now`.
@@ -107,7 +135,7 @@ impl Reservation {
         self.expiry > now && !self.is_lapsed()
     }
 
-    /// Whether it is an admission that a crash must not lose, because a durable counter gets its cost.
+    /// Whether a crash must not lose it, because a durable counter gets its cost.
     #[inline]
     pub fn is_durable(&self) -> bool {
         self.kind != ReservationKind::Api
@@ -117,7 +145,7 @@ impl Reservation {
     /// The key of its holds in the store.
     #[inline]
     pub fn hold_key(&self) -> HoldKey {
-        let end = if self.kind == ReservationKind::Api { self.expiry } else { HoldKey::OPEN_END };
+        let end = if self.is_admission() { HoldKey::OPEN_END } else { self.expiry };
         HoldKey { end, id: self.id }
     }
 

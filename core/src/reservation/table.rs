@@ -11,7 +11,7 @@ use crate::time::Now;
 /// Number of partitions. A write copies one while a clone of the table exists.
 pub const PARTITIONS: usize = 64;
 
-/// Lapsed admissions that a partition keeps beyond its share, because ids spread unevenly.
+/// Lapsed entries that a partition keeps beyond its share, because ids spread unevenly.
 const LAPSED_SPARE: usize = 128;
 
 /// The table of reservations, bounded in number and in weight. The default has no capacity.
@@ -31,6 +31,11 @@ struct Partition {
     by_expiry: BTreeSet<HoldKey>,
     /// The lapsed admissions, which have a capacity of their own.
     lapsed: BTreeSet<HoldKey>,
+    /// The overdue and the committed reservations. They have a capacity of their own too, so that
+    /// callers of the decision API cannot displace the costs of routes.
+    ended: BTreeSet<HoldKey>,
+    /// The sum of their weights.
+    ended_weight: usize,
 }
 
 impl Default for Reservations {
@@ -75,11 +80,14 @@ impl Reservations {
     pub(crate) fn insert(&mut self, reservation: Reservation) {
         let Some(partition) = self.partitions.get_mut(index(reservation.id)) else { return };
         let partition = Arc::make_mut(partition);
-        if reservation.is_lapsed() {
-            partition.lapsed.insert(reservation.expiry_key());
-        } else {
+        if !reservation.is_lapsed() {
             self.count += 1;
             self.weight += reservation.weight();
+        } else if reservation.is_admission() {
+            partition.lapsed.insert(reservation.expiry_key());
+        } else {
+            partition.ended.insert(reservation.expiry_key());
+            partition.ended_weight += reservation.weight();
         }
         partition.by_expiry.insert(reservation.expiry_key());
         partition.by_id.insert(reservation.id, reservation);
@@ -95,6 +103,20 @@ impl Reservations {
         self.insert(admission);
     }
 
+    /// Inserts an overdue or committed reservation. At the capacity, those of its partition that
+    /// would end first give way, which can be the new one.
+    pub(crate) fn insert_ended(&mut self, reservation: Reservation) {
+        let max = self.capacity / PARTITIONS + LAPSED_SPARE;
+        let at = index(reservation.id);
+        self.insert(reservation);
+        while let Some(partition) = self.partitions.get(at)
+            && partition.ended_weight > max
+            && let Some(&first) = partition.ended.first()
+        {
+            self.take(first.id);
+        }
+    }
+
     /// Looks up an unexpired reservation.
     pub(crate) fn find(&self, id: ReservationId, now: Now) -> Option<&Reservation> {
         self.get(id).filter(|reservation| reservation.is_open(now.log))
@@ -106,11 +128,14 @@ impl Reservations {
         let partition = Arc::make_mut(self.partitions.get_mut(index(id))?);
         let taken = partition.by_id.remove(&id)?;
         partition.by_expiry.remove(&taken.expiry_key());
-        if taken.is_lapsed() {
-            partition.lapsed.remove(&taken.expiry_key());
-        } else {
+        if !taken.is_lapsed() {
             self.count -= 1;
             self.weight = self.weight.saturating_sub(taken.weight());
+        } else if taken.is_admission() {
+            partition.lapsed.remove(&taken.expiry_key());
+        } else {
+            partition.ended.remove(&taken.expiry_key());
+            partition.ended_weight = partition.ended_weight.saturating_sub(taken.weight());
         }
         Some(taken)
     }

@@ -56,8 +56,8 @@ impl Document {
         let string = if let [b'"', inner @ .., b'"'] = text { inner } else { &[] };
         match field {
             // A server may have several names for it, and fill only one.
-            Field::Count(Count::CacheRead) => {
-                let known = &mut self.counts[Count::CacheRead as usize];
+            Field::Count(count @ (Count::CacheRead | Count::CacheWrite)) => {
+                let known = &mut self.counts[count as usize];
                 *known = parse_count(text).max(*known);
             }
             Field::ChoiceCount(count) => {

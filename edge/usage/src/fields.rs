@@ -106,12 +106,30 @@ fn chat_count(pointer: &[u8]) -> Option<Count> {
         b"/prompt_tokens" => Count::Input,
         b"/completion_tokens" => Count::Output,
         b"/total_tokens" => Count::Total,
-        // The second is DeepSeek's, and the third Moonshot's.
-        b"/prompt_tokens_details/cached_tokens"
-        | b"/prompt_cache_hit_tokens"
-        | b"/cached_tokens" => Count::CacheRead,
-        b"/prompt_tokens_details/cache_write_tokens" => Count::CacheWrite,
         b"/completion_tokens_details/reasoning_tokens" => Count::Reasoning,
+        _ => cache_count(pointer.strip_prefix(b"/prompt_tokens_details").unwrap_or(pointer))?,
+    })
+}
+
+/// A count of cached tokens in one of OpenAI's formats. Compatible servers and gateways put these
+/// names into the usage itself or into its details, and some send several at once.
+fn cache_count(pointer: &[u8]) -> Option<Count> {
+    Some(match pointer.strip_prefix(b"/")? {
+        b"cached_tokens" // OpenAI, OpenRouter, vLLM, Moonshot
+        | b"prompt_cache_hit_tokens" // DeepSeek
+        | b"cache_read_input_tokens" // LiteLLM, Portkey
+        | b"cacheReadInputTokens" // Bedrock
+        | b"cache_read_tokens"
+        | b"cached_read_tokens"
+        | b"num_cached_tokens" => Count::CacheRead,
+        b"cache_write_tokens" // OpenAI, OpenRouter
+        | b"cache_creation_input_tokens" // LiteLLM, Portkey
+        | b"cache_creation_tokens" // LiteLLM
+        | b"created_cache_tokens" // vLLM
+        | b"cacheWriteInputTokens" // Bedrock
+        | b"cache_write_input_tokens"
+        | b"cached_creation_tokens"
+        | b"cached_write_tokens" => Count::CacheWrite,
         _ => return None,
     })
 }
@@ -148,10 +166,12 @@ fn responses(pointer: &[u8]) -> Option<Field> {
             b"/status" => Field::Status,
             b"/usage/input_tokens" => Field::Count(Count::Input),
             b"/usage/output_tokens" => Field::Count(Count::Output),
-            b"/usage/input_tokens_details/cached_tokens" => Field::Count(Count::CacheRead),
-            b"/usage/input_tokens_details/cache_write_tokens" => Field::Count(Count::CacheWrite),
             b"/usage/output_tokens_details/reasoning_tokens" => Field::Count(Count::Reasoning),
-            _ => return None,
+            other => {
+                let name = other.strip_prefix(b"/usage")?;
+                let name = name.strip_prefix(b"/input_tokens_details").unwrap_or(name);
+                Field::Count(cache_count(name)?)
+            }
         },
     })
 }

@@ -136,6 +136,13 @@ impl Bounds {
             ("fallbacks", UsageFormat::Anthropic) if member.value != b"null" => {
                 self.add_fallbacks(member.value);
             }
+            // This only fills the prompt cache. Other APIs take zero for no bound, or refuse it.
+            ("maxtokens", UsageFormat::Anthropic)
+                if member.name == br#""max_tokens""# && member.value == b"0" =>
+            {
+                self.has_own_cap = true;
+                self.add_cap(member, Some(0));
+            }
             ("prompt", UsageFormat::OpenAiChat) => {
                 self.is_legacy = true;
                 // A list of numbers is one prompt.
@@ -183,15 +190,23 @@ impl Bounds {
     fn add(&mut self, member: &Member<'_, '_>) {
         if matches!(member.folded_name, "n" | "ncmpl" | "bestof" | "candidatecount") {
             self.choices = self.choices.max(parse_count(member.value).unwrap_or(1));
-        } else if let Some(at) = OUTPUT_CAPS.iter().position(|name| *name == member.folded_name) {
-            match parse_count(member.value) {
-                cap @ Some(1..) => self.caps[at] = self.caps[at].max(cap),
-                _ if member.value == b"null" => self.was_null[at] = true,
-                _ => self.is_unbounded = true,
-            }
-            // `null` means absent, and may override a number of the same name.
-            self.is_unbounded |= self.was_null[at] && self.caps[at].is_some();
+        } else if OUTPUT_CAPS.contains(&member.folded_name) {
+            self.add_cap(member, parse_count(member.value).filter(|cap| *cap > 0));
         }
+    }
+
+    /// `cap` is the member's value, if that is a bound.
+    fn add_cap(&mut self, member: &Member<'_, '_>, cap: Option<u64>) {
+        let Some(at) = OUTPUT_CAPS.iter().position(|name| *name == member.folded_name) else {
+            return;
+        };
+        match cap {
+            Some(_) => self.caps[at] = self.caps[at].max(cap),
+            None if member.value == b"null" => self.was_null[at] = true,
+            None => self.is_unbounded = true,
+        }
+        // `null` means absent, and may override a number of the same name.
+        self.is_unbounded |= self.was_null[at] && self.caps[at].is_some();
     }
 }
 

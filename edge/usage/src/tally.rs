@@ -202,8 +202,11 @@ impl Tally {
             counts.map(Option::unwrap_or_default);
         let (input, output) = match self.format {
             // Some compatible servers count reasoning only in the total.
-            UsageFormat::OpenAiChat => (input, output.max(total.saturating_sub(input))),
-            UsageFormat::OpenAiResponses => (input, output),
+            UsageFormat::OpenAiChat => {
+                let input = whole_input(&counts);
+                (input, output.max(total.saturating_sub(input)))
+            }
+            UsageFormat::OpenAiResponses => (whole_input(&counts), output),
             UsageFormat::OpenAiEmbeddings => (input.max(total), 0),
             UsageFormat::Anthropic => {
                 (input.saturating_add(cache_read).saturating_add(cache_write), output)
@@ -221,6 +224,22 @@ impl Tally {
         };
         let model = parse_model(&self.model).unwrap_or_default();
         Some(Usage { input, output, cache_read, cache_write, reasoning, model, is_final })
+    }
+}
+
+/// The input of one of OpenAI's formats, with its cached tokens. Gateways to Anthropic and Bedrock
+/// may leave those out. That shows in the total, or in a part that exceeds the whole.
+fn whole_input(counts: &Counts) -> u64 {
+    let [input, output, cache_read, cache_write, reasoning, _, total] =
+        counts.map(Option::unwrap_or_default);
+    let cached = cache_read.saturating_add(cache_write);
+    let only_in_total = total.saturating_sub(input).saturating_sub(output);
+    if cache_read > input || only_in_total == cached && only_in_total != reasoning {
+        input.saturating_add(cached)
+    } else if cache_write > input {
+        input.saturating_add(cache_write)
+    } else {
+        input
     }
 }
 

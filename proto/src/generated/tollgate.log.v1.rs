@@ -371,6 +371,9 @@ pub struct Hold {
     pub holds: ::prost::alloc::vec::Vec<HoldOp>,
     #[prost(message, optional, tag = "4")]
     pub combiner: ::core::option::Option<Combiner>,
+    /// Whether a Settle still counts after the holds have expired. Requires feature level 24.
+    #[prost(bool, tag = "5")]
+    pub accepts_late_commit: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldOp {
@@ -728,6 +731,13 @@ pub struct Reservation {
     pub is_lapsed: bool,
     #[prost(message, optional, tag = "8")]
     pub charged_at: ::core::option::Option<Now>,
+    /// See Hold. Once the holds have ended, `is_admission` and `is_lapsed` are set too, so that no
+    /// reader takes the reservation for an open one.
+    #[prost(bool, tag = "9")]
+    pub accepts_late_commit: bool,
+    /// The hits that its commit has spent, if there was one.
+    #[prost(uint64, optional, tag = "10")]
+    pub committed: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Settled {

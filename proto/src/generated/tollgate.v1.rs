@@ -342,12 +342,15 @@ pub struct CommitResponse {
     #[prost(uint64, tag = "1")]
     pub charged: u64,
     /// The hits that did not fit in the quota, because the cost exceeded the reservation or the limit
-    /// was lowered in the meantime. Only a limit with `overdraft` records them, as debt.
+    /// was lowered in the meantime. Zero unless a limit has `overdraft: false`.
     #[prost(uint64, tag = "2")]
     pub uncharged: u64,
     /// The state of the limits after the commit. See CheckResponse.statuses.
     #[prost(message, repeated, tag = "3")]
     pub statuses: ::prost::alloc::vec::Vec<LimitStatus>,
+    /// Whether an earlier commit had consumed `charged` already, so this one changed nothing.
+    #[prost(bool, tag = "4")]
+    pub repeated: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CancelRequest {
@@ -682,7 +685,8 @@ pub mod decisions_client {
                 .insert(GrpcMethod::new("tollgate.v1.Decisions", "Extend"));
             self.inner.unary(req, path, codec).await
         }
-        /// Consumes the actual cost of a reservation and releases the rest.
+        /// Consumes the actual cost of a reservation and releases the rest. It counts once, also after
+        /// the reservation has expired.
         pub async fn commit(
             &mut self,
             request: impl tonic::IntoRequest<super::CommitRequest>,
@@ -704,7 +708,7 @@ pub mod decisions_client {
                 .insert(GrpcMethod::new("tollgate.v1.Decisions", "Commit"));
             self.inner.unary(req, path, codec).await
         }
-        /// Releases all hits of a reservation. Expiry has the same effect.
+        /// Releases all hits of a reservation, and refuses any later commit.
         pub async fn cancel(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelRequest>,
@@ -831,12 +835,13 @@ pub mod decisions_server {
             &self,
             request: tonic::Request<super::ExtendRequest>,
         ) -> std::result::Result<tonic::Response<super::ExtendResponse>, tonic::Status>;
-        /// Consumes the actual cost of a reservation and releases the rest.
+        /// Consumes the actual cost of a reservation and releases the rest. It counts once, also after
+        /// the reservation has expired.
         async fn commit(
             &self,
             request: tonic::Request<super::CommitRequest>,
         ) -> std::result::Result<tonic::Response<super::CommitResponse>, tonic::Status>;
-        /// Releases all hits of a reservation. Expiry has the same effect.
+        /// Releases all hits of a reservation, and refuses any later commit.
         async fn cancel(
             &self,
             request: tonic::Request<super::CancelRequest>,
@@ -1483,7 +1488,8 @@ pub struct Attempt {
     /// calls below it.
     #[prost(uint64, tag = "3")]
     pub oldest: u64,
-    /// Whether an earlier attempt may have reached Tollgate.
+    /// Whether an earlier attempt may have reached Tollgate. A repeat counts once without it too, but
+    /// can then wait for a slot again, or spend a lease again.
     #[prost(bool, tag = "4")]
     pub is_retry: bool,
 }

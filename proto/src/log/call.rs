@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use tollgate_core::bucket::Grant;
-use tollgate_core::command::{Call, ChargeOp, Command, DecisionTag, Idempotency};
+use tollgate_core::command::{Call, ChargeOp, Combiner, Command, DecisionTag, HoldOp, Idempotency};
 use tollgate_core::idempotency::KEY_BYTES_MAX;
-use tollgate_core::key::{Fingerprint, Key};
+use tollgate_core::key::{Fingerprint, Key, ReservationId};
 use tollgate_core::limit::Quota;
 use tollgate_core::time::Wall;
 use tollgate_core::time::{Now, saturating_nanos};
@@ -106,12 +106,9 @@ impl From<&Command> for Kind {
                 charges: charges.iter().map(wire::ChargeOp::from).collect(),
                 ..wire::Charge::default()
             }),
-            Command::Hold { id, hold_for, holds, combiner } => Self::Hold(wire::Hold {
-                id: Some((*id).into()),
-                hold_for: saturating_nanos(*hold_for),
-                holds: holds.iter().map(wire::HoldOp::from).collect(),
-                combiner: Some(combiner.into()),
-            }),
+            Command::Hold { id, hold_for, holds, combiner, accepts_late_commit } => {
+                Self::Hold(write_hold(*id, *hold_for, holds, combiner, *accepts_late_commit))
+            }
             Command::Describe { id } => Self::Describe((*id).into()),
             Command::Settle { id, hits, quotas } => Self::Settle(wire::Settle {
                 id: Some((*id).into()),
@@ -158,6 +155,22 @@ impl From<&Command> for Kind {
     }
 }
 
+fn write_hold(
+    id: ReservationId,
+    hold_for: Duration,
+    holds: &[HoldOp],
+    combiner: &Combiner,
+    accepts_late_commit: bool,
+) -> wire::Hold {
+    wire::Hold {
+        id: Some(id.into()),
+        hold_for: saturating_nanos(hold_for),
+        holds: holds.iter().map(wire::HoldOp::from).collect(),
+        combiner: Some(combiner.into()),
+        accepts_late_commit,
+    }
+}
+
 impl TryFrom<Kind> for Command {
     type Error = MalformedError;
 
@@ -185,6 +198,7 @@ impl TryFrom<Kind> for Command {
                 hold_for: Duration::from_nanos(message.hold_for),
                 holds: read_all(CHARGES_MAX, "holds", message.holds)?,
                 combiner: required("hold.combiner", message.combiner)?.try_into()?,
+                accepts_late_commit: message.accepts_late_commit,
             },
             Kind::Describe(id) => Self::Describe { id: id.into() },
             Kind::Settle(message) => {

@@ -202,42 +202,43 @@ fn command() -> impl Strategy<Value = Command> {
     let quotas = vec(any_charge_op().prop_map(|one| (one.key, one.quota)), 0..3);
     let hold = (id(), 0..5 * SECOND, vec(hold_op(), 0..3), combiner());
     prop_oneof![
-            6 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),
-            1 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Preview { charges, atomicity }),
-            1 => (charges(), now())
-                .prop_map(|(charges, charged_at)| rollback(charges, charged_at)),
-            1 => charges().prop_map(|charges| Command::Penalize { charges }),
-            4 => hold.prop_map(|(id, nanos, holds, combiner)| {
-                let hold_for = Duration::from_nanos(nanos);
-                Command::Hold { id, hold_for, holds, combiner }
-            }),
-            1 => id().prop_map(|id| Command::Describe { id }),
-            1 => (id(), 0..50_u64, quotas)
-                .prop_map(|(id, hits, quotas)| Command::Settle { id, hits, quotas }),
-            1 => id().prop_map(|id| Command::Release { id }),
-            1 => charges().prop_map(|all| {
-                let keys = all.into_iter().map(|one| one.key).collect();
-                Command::Reset { keys, keeps_refunds: true }
-            }),
-            1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
-                let bounds = GroupBounds { keys_max, reservations_max, ..BOUNDS };
-                let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
-    Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
-            }),
-            1 => (id(), (0..5 * SECOND).prop_map(Duration::from_nanos))
-                .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
-            4 => (id(), vec(hold_op(), 0..3), vec(any_charge_op(), 0..2))
-                .prop_map(|(id, holds, charges)| Command::Admit { id, holds, charges }),
-            3 => vec(hold_update(), 0..4).prop_map(|updates| Command::UpdateHolds { updates }),
-            1 => (any_charge_op(), 0..3_u64, -9..50_i64)
-                .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), grant: grant(id, hits) }),
-            1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
-            1 => vec(bill_id(), 0..3).prop_map(|ids| Command::Void { ids }),
-            1 => Just(Command::Tick),
-            1 => Just(Command::SetClock),
-            1 => Just(Command::Claim),
-            1 => Just(Command::Forget),
-        ]
+               6 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Charge { charges, atomicity }),
+               1 => (charges(), atomicity()).prop_map(|(charges, atomicity)| Command::Preview { charges, atomicity }),
+               1 => (charges(), now())
+                   .prop_map(|(charges, charged_at)| rollback(charges, charged_at)),
+               1 => charges().prop_map(|charges| Command::Penalize { charges }),
+               4 => hold.prop_map(|(id, nanos, holds, combiner)| {
+                   let hold_for = Duration::from_nanos(nanos);
+                   let accepts_late_commit = id.high() % 2 == 0;
+    Command::Hold { id, hold_for, holds, combiner, accepts_late_commit }
+               }),
+               1 => id().prop_map(|id| Command::Describe { id }),
+               1 => (id(), 0..50_u64, quotas)
+                   .prop_map(|(id, hits, quotas)| Command::Settle { id, hits, quotas }),
+               1 => id().prop_map(|id| Command::Release { id }),
+               1 => charges().prop_map(|all| {
+                   let keys = all.into_iter().map(|one| one.key).collect();
+                   Command::Reset { keys, keeps_refunds: true }
+               }),
+               1 => (1..2_000_usize, 0..20_usize).prop_map(|(keys_max, reservations_max)| {
+                   let bounds = GroupBounds { keys_max, reservations_max, ..BOUNDS };
+                   let weights = (0..keys_max as u32 % 3).map(|tag| (DomainTag(tag), 300 << tag)).collect();
+       Command::Resize { bounds, evicts_exhausted: keys_max % 2 == 0, weights }
+               }),
+               1 => (id(), (0..5 * SECOND).prop_map(Duration::from_nanos))
+                   .prop_map(|(id, hold_for)| Command::Extend { id, hold_for }),
+               4 => (id(), vec(hold_op(), 0..3), vec(any_charge_op(), 0..2))
+                   .prop_map(|(id, holds, charges)| Command::Admit { id, holds, charges }),
+               3 => vec(hold_update(), 0..4).prop_map(|updates| Command::UpdateHolds { updates }),
+               1 => (any_charge_op(), 0..3_u64, -9..50_i64)
+                   .prop_map(|(op, id, hits)| Command::TopUp { op: Box::new(op), grant: grant(id, hits) }),
+               1 => vec(account_update(), 0..3).prop_map(|updates| Command::UpdateAccounts { updates }),
+               1 => vec(bill_id(), 0..3).prop_map(|ids| Command::Void { ids }),
+               1 => Just(Command::Tick),
+               1 => Just(Command::SetClock),
+               1 => Just(Command::Claim),
+               1 => Just(Command::Forget),
+           ]
 }
 
 fn bill_id() -> impl Strategy<Value = BillId> {

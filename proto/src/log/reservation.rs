@@ -65,11 +65,17 @@ impl From<&Reservation> for wire::Reservation {
             expiry: reservation.expiry.as_nanos(),
             parts: reservation.parts.iter().map(wire::Part::from).collect(),
             combiner: Some((&reservation.combiner).into()),
-            is_admission: reservation.kind != ReservationKind::Api,
+            is_admission: reservation.is_admission() || reservation.is_lapsed(),
             is_running: reservation.kind == ReservationKind::Running,
             is_lapsed: reservation.is_lapsed(),
             charged_at: match reservation.kind {
                 ReservationKind::Lapsed { charged_at } => charged_at.map(Into::into),
+                _ => None,
+            },
+            accepts_late_commit: !reservation.is_admission()
+                && reservation.kind != ReservationKind::Api,
+            committed: match reservation.kind {
+                ReservationKind::Committed { charged } => Some(charged),
                 _ => None,
             },
         }
@@ -86,6 +92,11 @@ impl TryFrom<wire::Reservation> for Reservation {
             parts: read_all(CHARGES_MAX, "parts", message.parts)?,
             combiner: required("reservation.combiner", message.combiner)?.try_into()?,
             kind: match (message.is_admission, message.is_running) {
+                _ if let Some(charged) = message.committed => {
+                    ReservationKind::Committed { charged }
+                }
+                (false, _) if message.accepts_late_commit => ReservationKind::Committable,
+                (true, _) if message.accepts_late_commit => ReservationKind::Overdue,
                 (false, _) => ReservationKind::Api,
                 _ if message.is_lapsed => {
                     ReservationKind::Lapsed { charged_at: message.charged_at.map(Into::into) }

@@ -160,7 +160,9 @@ impl Gateway {
         } else {
             self.cached_denials(charges, timing.started)
         };
-        if let Some(&(_, (_, at))) = cached.first() {
+        if let Some(&(_, (_, at))) = cached.first()
+            && !self.may_have_passed(call, charges, &cached)
+        {
             if !rule.keeps(charges, &in_place(charges.len(), &cached)) {
                 self.stats.denied_locally.add(cached.len() as u64);
                 let outcomes = out_of_line(|| self.with_previews(charges, &cached, true, timing));

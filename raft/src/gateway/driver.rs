@@ -119,6 +119,9 @@ impl Driver<'_> {
         if let Command::Admit { .. } = self.call.command {
             known = gateway.cached_denials(ops, timing.started);
             known.retain(|(at, _)| !ops[*at].shadow);
+            if !known.is_empty() && gateway.may_have_passed(self.call, ops, &known) {
+                return Ok(false);
+            }
             gateway.stats.denied_locally.add(known.len() as u64);
         }
         if known.is_empty() && self.request.queues_twice(gateway.groups.len()) {

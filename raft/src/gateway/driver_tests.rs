@@ -1,7 +1,7 @@
 //! Billed hits, retried decisions and reused keys across groups.
 
 use tollgate_core::bill::{BillId, BillKind, BillTag};
-use tollgate_core::command::{ChargeOp, DecisionTag, Idempotency};
+use tollgate_core::command::{ChargeOp, Combiner, DecisionTag, HoldOp, Idempotency};
 use tollgate_core::key::Fingerprint;
 use tollgate_core::limit::{Excess, Quota, Storage, Unit};
 
@@ -47,6 +47,49 @@ async fn billed_hits_in_one_group_take_one_entry() {
     let fixture = Fixture::start(1, 3);
     assert!(is_allowed(&fixture, 1, attempt(&[billed(0, 9), billed(3, 9)], false)).await);
     assert_eq!([1, 2, 3].map(|group| fixture.entries(group)), [1, 0, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unmarked_repeat_gets_the_first_verdict() {
+    let fixture = Fixture::start(3, 3);
+    let charges = [billed(0, 1)];
+    let numbered = |sequence| Call {
+        decision: Some(DecisionTag { sequence, ..DecisionTag::default() }),
+        ..atomic(charges.to_vec())
+    };
+    assert!(is_allowed(&fixture, 1, numbered(0)).await);
+    assert!(!is_allowed(&fixture, 2, numbered(1)).await);
+    let entries = fixture.entries(1);
+    for sequence in 2..10 {
+        assert!(!is_allowed(&fixture, 2, numbered(sequence)).await);
+    }
+    assert_eq!(fixture.entries(1), entries, "new calls get the cached denial");
+    assert!(is_allowed(&fixture, 2, numbered(0)).await);
+    assert_eq!(counted(&fixture, &charges), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn commit_across_groups_counts_late_and_once() {
+    let fixture = Fixture::start(3, 3);
+    let charges = [billed(0, 9), billed(1, 9), hits(2, per_hour(9), 1)];
+    let holds = charges.clone().map(|op| HoldOp { op, is_fixed: false, name: None });
+    let hold = Command::Hold {
+        id: fixture.node(1).reservation_id(&[]),
+        hold_for: MS * 1_000,
+        holds: holds.into(),
+        combiner: Combiner::all_of(3),
+        accepts_late_commit: true,
+    };
+    let held = fixture.node(1).execute(Call::new(hold), None).await.unwrap().response;
+    let Reply::Held { id, is_held: true, .. } = held else { panic!("{held:?}") };
+    tokio::time::advance(MS * 5_000).await;
+    for (node, is_repeat) in [(2, false), (3, true)] {
+        let commit = Call::new(Command::Settle { id, hits: 4, quotas: Vec::new() });
+        let reply = fixture.node(node).execute(commit, None).await.unwrap().response;
+        let Reply::Settled { settled, reservation } = reply else { panic!("{reply:?}") };
+        assert_eq!((settled.charged, reservation.is_committed()), (4, is_repeat));
+        assert_eq!(counted(&fixture, &charges), [4; 3]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

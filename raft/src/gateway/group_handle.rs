@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::ChargeOp;
+use tollgate_core::command::{ChargeOp, DecisionTag};
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::replica::{Replica, Usage};
 use tollgate_core::store::Preview;
@@ -94,6 +94,10 @@ impl GroupHandle for RaftGroupHandle {
 
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
         self.read(|replica| preview(replica, charges)).unwrap_or_default()
+    }
+
+    fn has_decided(&self, tag: DecisionTag) -> bool {
+        self.read(|replica| replica.has_decided(tag)).unwrap_or(false)
     }
 }
 

@@ -26,6 +26,7 @@ mod leases;
 mod multi_group;
 mod proposer;
 mod queue;
+mod repeats;
 mod reservations;
 mod short_deadline;
 mod split;

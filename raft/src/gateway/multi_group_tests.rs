@@ -188,7 +188,13 @@ pub(super) fn hold(id: ReservationId, charges: Vec<ChargeOp>) -> Call {
     let holding = |charging| HoldOp { op: charging, is_fixed: false, name: None };
     let holdings = charges.into_iter().map(holding).collect();
     let hold_for = Duration::from_secs(60);
-    Call::new(Command::Hold { id, hold_for, holds: holdings, combiner: combining })
+    Call::new(Command::Hold {
+        id,
+        hold_for,
+        holds: holdings,
+        combiner: combining,
+        accepts_late_commit: false,
+    })
 }
 
 pub(super) async fn execute_hold(

@@ -198,6 +198,10 @@ fn excess(
     reply: &GroupReply,
 ) -> Vec<(ChargeOp, Outcome)> {
     let mut excess = Vec::new();
+    // A repeated commit has spent nothing.
+    if reservation.is_committed() {
+        return excess;
+    }
     for (part, outcome) in reservation.parts.iter().zip(outcomes) {
         // The `after` of a balance includes the holds of others.
         let spent = outcome.after.saturating_sub(outcome.before).min(charged_in_group);

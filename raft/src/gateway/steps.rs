@@ -142,9 +142,10 @@ impl<'a> Request<'a> {
         let holds = select_part(self.holds, part);
         let charges = select_part(&self.ops, part).split_off(holds.len());
         match (self.command, self.rule_of(part)) {
-            (Command::Hold { id, hold_for, .. }, Atomicity::AllOrNone(combiner)) => {
-                Command::Hold { id: *id, hold_for: *hold_for, holds, combiner }
-            }
+            (
+                &Command::Hold { id, hold_for, accepts_late_commit, .. },
+                Atomicity::AllOrNone(combiner),
+            ) => Command::Hold { id, hold_for, holds, combiner, accepts_late_commit },
             (Command::Admit { id, .. }, _) if !holds.is_empty() => {
                 Command::Admit { id: *id, holds, charges }
             }
@@ -156,6 +157,7 @@ impl<'a> Request<'a> {
                     hold_for: BILLED_HOLD,
                     holds: holds.collect(),
                     combiner,
+                    accepts_late_commit: false,
                 }
             }
             (_, atomicity) => Command::Charge { charges, atomicity },

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::{ChargeOp, GroupBounds};
+use tollgate_core::command::{ChargeOp, DecisionTag, GroupBounds};
 use tollgate_core::key::DomainTag;
 use tollgate_core::replica::Usage;
 use tollgate_core::store::Weights;
@@ -56,6 +56,9 @@ pub trait GroupHandle: Send + Sync + 'static {
     /// For each charge, the local replica's current state and the charge's outcome in isolation.
     /// Empty without local state.
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)>;
+
+    /// Whether the local replica has executed an attempt of this decision.
+    fn has_decided(&self, tag: DecisionTag) -> bool;
 }
 
 /// A summary of a group's local replica.

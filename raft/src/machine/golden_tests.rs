@@ -4,6 +4,7 @@
 
 mod accounts;
 mod bans;
+mod commits;
 mod hex;
 mod since;
 
@@ -137,6 +138,11 @@ fn batches(level: u32) -> Vec<Batch> {
     calls.extend(bans::calls(level));
     calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
     calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
+    calls.extend(commits::calls(level));
+    one_batch_each(calls)
+}
+
+fn one_batch_each(calls: Vec<Call>) -> Vec<Batch> {
     let batch = |(position, call)| Batch {
         at: time_of(position),
         session: (position > 0).then_some(Session { node: 77, seq: position as u64 }),
@@ -245,6 +251,7 @@ fn admissions() -> Vec<Command> {
             hold_for,
             holds: holds[..1].to_vec(),
             combiner: Combiner::all_of(1),
+            accepts_late_commit: false,
         },
         Command::Extend { id: id(6), hold_for: hold_for * 2 },
         Command::Charge { charges, atomicity: Atomicity::Independent },

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tollgate_core::bucket::Outcome;
-use tollgate_core::command::ChargeOp;
+use tollgate_core::command::{ChargeOp, DecisionTag};
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::replica::Usage;
 use tollgate_core::time::{Monotonic, Now};
@@ -122,6 +122,10 @@ impl GroupHandle for RecordingGroup {
 
     fn preview(&self, charges: &[ChargeOp]) -> Vec<(Outcome, Outcome)> {
         self.group.preview(charges)
+    }
+
+    fn has_decided(&self, tag: DecisionTag) -> bool {
+        self.group.has_decided(tag)
     }
 }
 

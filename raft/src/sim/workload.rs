@@ -223,6 +223,7 @@ impl Caller {
             hold_for,
             holds: holdings,
             combiner: combining,
+            accepts_late_commit: false,
         }
     }
 

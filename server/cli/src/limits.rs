@@ -180,7 +180,7 @@ fn show(limit: &LimitRow, style: &Style) -> String {
     }
     limit.wait_seconds.into_iter().for_each(|wait| line("max wait", human_time(wait)));
     if limit.overdraft {
-        line("overdraft", "costs that callers report afterwards can become debt".to_owned());
+        line("overdraft", "every denied rate-limit call becomes debt".to_owned());
     }
     line("mode", mode(limit));
     if let Some(policy) = &limit.on_unavailable {

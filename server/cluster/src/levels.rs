@@ -6,7 +6,7 @@
 
 use tollgate_core::command::Command;
 use tollgate_core::limit::Quota;
-use tollgate_raft::meta::{LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_RESET_REFUNDS};
+use tollgate_raft::meta::{LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_LATE_COMMITS, LEVEL_OF_RESET_REFUNDS};
 
 /// Downgrades a command to a level from the floor on. A member that knows only that level would
 /// ignore the newer fields, and diverge.
@@ -22,7 +22,10 @@ pub(super) fn downgrade(level: u32, command: &mut Command) {
         | Command::RollBack { charges, .. }
         | Command::Undo { charges, .. }
         | Command::Penalize { charges } => charges.iter_mut().for_each(|op| fit(&mut op.quota)),
-        Command::Hold { holds, .. } => holds.iter_mut().for_each(|hold| fit(&mut hold.op.quota)),
+        Command::Hold { holds, accepts_late_commit, .. } => {
+            holds.iter_mut().for_each(|hold| fit(&mut hold.op.quota));
+            *accepts_late_commit &= level >= LEVEL_OF_LATE_COMMITS;
+        }
         Command::Renew { leases } => leases.iter_mut().for_each(|lease| fit(&mut lease.op.quota)),
         Command::Admit { holds, charges, .. } => {
             holds.iter_mut().for_each(|hold| fit(&mut hold.op.quota));
@@ -55,6 +58,22 @@ mod tests {
             let mut command = reset(true);
             downgrade(level, &mut command);
             assert_eq!(command, reset(level == LEVEL_OF_RESET_REFUNDS));
+        }
+    }
+
+    #[test]
+    fn older_levels_take_no_late_commit() {
+        let hold = |accepts_late_commit| Command::Hold {
+            id: ReservationId::from_halves(1, 1),
+            hold_for: Default::default(),
+            holds: Vec::new(),
+            combiner: Default::default(),
+            accepts_late_commit,
+        };
+        for level in LEVEL_FLOOR..=LEVEL_MAX {
+            let mut command = hold(true);
+            downgrade(level, &mut command);
+            assert_eq!(command, hold(level >= LEVEL_OF_LATE_COMMITS), "level {level}");
         }
     }
 

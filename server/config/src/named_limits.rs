@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tollgate_core::limit::{
     Bound, Calendar, Domain, DuplicateKeyError, Limit, LimitSet, Mode, NAMED_DOMAIN, NAMED_KEY,
-    NamedLimitRef, Node, OnUnavailable, Quota, Rules, Thresholds,
+    NamedLimitRef, Node, OnUnavailable, Overdraft, Quota, Rules, Thresholds,
 };
 
 /// A named limit's options beside its quota.
@@ -20,7 +20,7 @@ pub(super) struct LimitOptions {
     pub(super) on_unavailable: OnUnavailable,
     pub(super) mode: Mode,
     pub(super) wait: Duration,
-    pub(super) overdraft: bool,
+    pub(super) overdraft: Overdraft,
     pub(super) is_hidden: bool,
     pub(super) thresholds: Option<Thresholds>,
 }

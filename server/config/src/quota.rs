@@ -25,7 +25,7 @@ pub(super) const TOO_FAST: &str =
     "a token bucket's rate must be at most 1000000000 hits per second";
 
 /// The error for a leased limit that records debt.
-pub(super) const LEASED_OVERDRAFT: &str = "`overdraft` requires `mode: exact`";
+pub(super) const LEASED_OVERDRAFT: &str = "`overdraft: true` requires `mode: exact`";
 
 /// A limit's settings as written. A missing window or algorithm was invalid and is already
 /// reported.

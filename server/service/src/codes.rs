@@ -56,8 +56,9 @@ declare_errors! {
         NO_COUNTER = 404 "no_counter",
         /// The configuration has no limit with this name.
         UNKNOWN_LIMIT = 404 "unknown_limit",
-        /// The reservation never existed, has expired, or was committed, cancelled or released by
-        /// an operator.
+        /// The reservation never existed, or was committed, cancelled or released by an operator.
+        /// An expired one cannot be extended, but takes its commit for a day, or for seven days on a
+        /// limit with durable counters.
         UNKNOWN_RESERVATION = 404 "unknown_reservation",
         /// The idempotency key was used for another request in the last 10 seconds.
         IDEMPOTENCY_CONFLICT = 409 "idempotency_conflict",

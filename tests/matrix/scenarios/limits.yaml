@@ -15,7 +15,7 @@ config:
     named: {limits: [{name: named, values: {name: "body:/name"}}]}
     queued: {limits: [queued]}
     slots: {limits: [slots]}
-    measured: {limits: [{name: measured, cost: response.status}]}
+    measured: {limits: [{name: measured, cost: response.status, reserve: 1}]}
 steps:
   - &pair
     request: /pair

@@ -31,7 +31,7 @@ routes:
   - {id: free, match: {path: /free}, auth: none, limits: [slots]}
   - {id: shut, match: {path: /shut}, auth: none, direct_response: {status: 403}}
   - {id: pages, match: {path: /pages}, auth: keys, limits: [{name: plan, cost: "int(context['pages'])"}]}
-  - {id: scaled, match: {path: /scaled}, auth: keys, limits: [{name: plan, cost: "response.status * int(context['n'])"}]}
+  - {id: scaled, match: {path: /scaled}, auth: keys, limits: [{name: plan, cost: "response.status * int(context['n'])", reserve: 1}]}
   - {id: rows, match: {path: /rows}, auth: keys, limits: [{name: plan, usage: "body:/rows", reserve: 50}]}
 "#;
 

@@ -13,11 +13,11 @@ limits:
   other: {by: [client], limit: 100, window: year, metered: true}
   slots: {by: [client], concurrent: 1}
   items: {by: ["path:id"], limit: 100, window: 365d}
-  areas: {by: ["cel:request.path.startsWith('/pro/') ? 'pro' : 'free'"], limit: 100, window: year, metered: true}
+  areas: {by: ["cel:request.path.startsWith('/pro/') ? 'pro' : 'free'"], limit: 100, window: never}
 authorization: {path_suffixes: false}
 routes:
   - {id: area, match: {path: /area}, auth: keys, limits: [areas]}
-  - {id: priced, match: {path: /priced}, auth: keys, limits: [{name: plan, cost: "response.status * (request.path.startsWith('/pro/') ? 10 : 1)"}]}
+  - {id: priced, match: {path: /priced}, auth: keys, limits: [{name: plan, cost: "response.status * (request.path.startsWith('/pro/') ? 10 : 1)", reserve: 1}]}
   - {id: admin, match: {path: /admin/*}, auth: keys, allow: "identity.client == 'root'"}
   - {id: staff, match: {path: /v1/staff/*}, auth: keys, allow: "identity.client == 'root'"}
   - {id: v2, match: {path: /v2/*}, auth: keys, limits: [plan]}

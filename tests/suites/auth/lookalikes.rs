@@ -13,8 +13,8 @@ const SECTIONS: &str = r#"
 authorization: {path_suffixes: true, form_methods: true}
 providers: {keys: {api_key: {}}}
 limits:
-  bill: {by: [ip], limit: 1000, window: year, metered: true}
-  other: {by: [ip], limit: 1000, window: year, metered: true}
+  bill: {by: [ip], limit: 1000, window: never}
+  other: {by: [ip], limit: 1000, window: never}
   tries: {by: [route, "path:user"], rate: 100/365d}
   slots: {by: [ip], concurrent: 5}
 route_defaults: {auth: none}

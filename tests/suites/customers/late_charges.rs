@@ -1,4 +1,4 @@
-//! Costs that Envoy sends after the response are recorded or reported, and `check` warns of limits
+//! Costs that Envoy sends after the response are recorded, and `check` warns of limits
 //! that count otherwise than they seem to.
 
 use std::net::SocketAddr;
@@ -7,7 +7,6 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 use tollgate_tests::cluster::Cluster;
 use tollgate_tests::http::post;
-use tollgate_tests::startup::events;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
@@ -16,6 +15,10 @@ use crate::cluster::feature_levels::{NEW, wait_level};
 
 const RULES: &str = "domain: llm
 descriptors: [{key: user, rate_limit: {unit: month, requests_per_unit: 1000}}]";
+
+const BUDGETS: &str = "limits:
+  kept: {by: [client], limit: 1000, window: year, metered: true}
+  strict: {by: [client], limit: 1000, window: year, metered: true, overdraft: false}";
 
 /// The number of five requests that pass, if each is charged `cost` afterwards.
 async fn served(http: SocketAddr, domain: &str, entries: Value, cost: u64) -> anyhow::Result<u64> {
@@ -41,7 +44,6 @@ async fn calendar_month_of_rule_runs_out() -> anyhow::Result<()> {
         let entries = json!([{"key": "user", "value": cost.to_string()}]);
         ensure!(served(node.http_addr(), "llm", entries, cost).await? == expected, "{cost}");
     }
-    ensure!(!node.admin_get("/metrics").await?.text().contains("tollgate_dropped_hits_total{"));
     Ok(())
 }
 
@@ -76,59 +78,60 @@ descriptors:
 }
 
 #[tokio::test]
-async fn dropped_charge_is_logged_and_counted() -> anyhow::Result<()> {
-    let sections = "limits:
-  kept: {by: [client], limit: 1000, window: year, metered: true, overdraft: true}
-  lost: {by: [client], limit: 1000, window: year, metered: true}";
-    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
-    for (limit, expected) in [("kept", 2), ("lost", 5)] {
-        let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]);
-        ensure!(served(node.http_addr(), "tollgate", entries, 600).await? == expected, "{limit}");
+async fn late_costs_are_billed_by_default() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
+    for (limit, client, cost, expected) in
+        [("kept", "a", 600, 2), ("kept", "b", 500, 2), ("strict", "a", 600, 5)]
+    {
+        let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": client}]);
+        ensure!(served(node.http_addr(), "tollgate", entries, cost).await? == expected, "{limit}");
     }
-    let limit = node.wait_events("charge_dropped", 1).await?[0]["limit"].to_string();
-    ensure!(limit.contains("lost"), "{limit}");
-    let series = format!("tollgate_dropped_hits_total{{limit={limit}}}");
-    ensure!(node.admin_get("/metrics").await?.metric(&series) == Some(2400));
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1200 + 1000 + 600);
+    Ok(())
+}
+
+#[tokio::test]
+async fn denied_hit_beside_a_cost_is_free() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
+    let of =
+        |client| json!([{"key": "limit", "value": "kept"}, {"key": "client", "value": client}]);
+    ensure!(served(node.http_addr(), "tollgate", of("a"), 1000).await? == 1);
+    let descriptors = json!([{"entries": of("a"), "hits_addend": 0}, {"entries": of("b")}]);
+    let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
+    ensure!(post(node.http_addr(), "/json", &[], body).await?.status == 429);
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1000);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn charge_that_a_lease_drops_is_logged() -> anyhow::Result<()> {
+async fn rules_of_any_kind_run_out() -> anyhow::Result<()> {
     let rules = "domain: llm
-descriptors: [{key: a, rate_limit: {unit: year, requests_per_unit: 100000, mode: leased}}]";
+descriptors:
+  - {key: leased, rate_limit: {unit: year, requests_per_unit: 1000, mode: leased}}
+  - {key: bucket, rate_limit: {unit: year, requests_per_unit: 1000, algorithm: token_bucket}}
+  - {key: sliding, rate_limit: {unit: year, requests_per_unit: 1000, algorithm: sliding_window}}";
     let cluster = Cluster::start_with("", rules, "").await?;
     wait_level(&cluster, NEW).await?;
-    let (node, mut client) = (&cluster.nodes()[0], 0);
-    wait::until("a dropped charge", TIMEOUT, async || {
-        client += 1;
-        let entries = json!([{"key": "a", "value": client.to_string()}]);
-        for cost in [1, 1, 1, 200_000] {
-            drop(served(node.addresses().http, "llm", entries.clone(), cost).await);
-        }
-        if events(node.process(), "charge_dropped").is_empty() {
-            Probe::NotYet("no such event".to_owned())
-        } else {
-            Probe::Ready(())
-        }
-    })
-    .await
+    let http = cluster.nodes()[0].addresses().http;
+    for key in ["leased", "bucket", "sliding"] {
+        let count = served(http, "llm", json!([{"key": key, "value": "a"}]), 600).await?;
+        // A slice can deny early.
+        ensure!(count == 2 || count == 1 && key == "leased", "{key}: {count}");
+    }
+    Ok(())
 }
 
 #[tokio::test]
 async fn suspension_keeps_a_late_charge() -> anyhow::Result<()> {
-    let sections = "limits:
-  kept: {by: [client], limit: 1000, window: year, metered: true, overdraft: true}
-  lost: {by: [client], limit: 1000, window: year, metered: true}";
-    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
     node.run_json(&words("clients create a"))?;
     node.run_json(&words("clients suspend a"))?;
-    for (limit, hits) in [("kept", Some(600)), ("kept", None), ("lost", Some(70))] {
+    for (limit, hits) in [("kept", Some(600)), ("kept", None), ("strict", Some(70))] {
         let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]);
         let body = json!({"domain": "tollgate", "descriptors": [{"entries": entries, "hits_addend": hits}]});
         ensure!(post(node.http_addr(), "/json", &[], body.to_string()).await?.status == 429);
     }
     ensure!(used(&node.run_json(&words("usage --period all"))?)? == 600);
-    ensure!(node.wait_events("charge_dropped", 1).await?[0]["hits"] == 70);
     Ok(())
 }
 

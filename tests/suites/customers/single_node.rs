@@ -69,6 +69,45 @@ async fn kill_loses_no_acknowledged_hit() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn commit_counts_once_across_kills() -> anyhow::Result<()> {
+    let mut node = builder().start().await?;
+    let reserved = call(node.http_addr(), "/v1/reserve", ["yearly", "acme"], 50, &[]).await?;
+    let reservation = serde_json::from_slice::<Value>(&reserved.body)?["reservation"].take();
+    let commit = json!({"reservation": reservation, "hits": 37}).to_string();
+    for is_repeat in [false, true, true] {
+        node.kill()?;
+        node.start_again().await?;
+        node.restart().await?;
+        let response = post(node.http_addr(), "/v1/commit", &[], commit.clone()).await?;
+        let body: Value = serde_json::from_slice(&response.body)?;
+        ensure!(body["charged"] == 37 && body["repeated"] == is_repeat, "{body}");
+        ensure!(export(&node)? == 37);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn unmarked_repeat_counts_once_across_a_kill() -> anyhow::Result<()> {
+    let sections = "limits: {yearly: {limit: 9, window: year, metered: true}}
+routes: [{id: open, auth: none, limits: [yearly]}]";
+    let builder = Tollgate::builder().node("data_dir: data").sections(sections);
+    let mut node = builder.http("anonymous: true, permissions: [authorize]").start().await?;
+    let attempt = |sequence| {
+        let attempt = json!({"session": "0123456789abcdef", "sequence": sequence, "oldest": 1});
+        json!({"route": "open", "attempt": attempt}).to_string()
+    };
+    post(node.http_addr(), "/v1/authorize", &[], attempt(1)).await?;
+    ensure!(export(&node)? == 1);
+    node.kill()?;
+    node.start_again().await?;
+    for (sequence, total) in [(1, 1), (2, 2)] {
+        post(node.http_addr(), "/v1/authorize", &[], attempt(sequence)).await?;
+        ensure!(export(&node)? == total);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn restart_keeps_counters_reservations_and_top_ups() -> anyhow::Result<()> {
     let mut node = builder().start().await?;
     let top_up = words("credits add tokens 10 --client acme --id p1");

@@ -23,6 +23,7 @@ pub(super) fn sections(model: SocketAddr, gone: SocketAddr) -> String {
   calls: {{limit: 1000, window: 365d}}
   slots: {{concurrent: 1}}
   tokens: {{limit: {BUDGET}, window: 365d}}
+  small: {{limit: 1000, window: 365d}}
   money: {{limit: 9000000000000, window: 365d}}
 route_defaults: {{auth: none, limits: [calls, slots, {{name: tokens, usage: openai_chat, reserve: {HELD}}}]}}
 routes:
@@ -30,12 +31,14 @@ routes:
   - {{id: gone, match: {{path: /gone}}, upstream: gone}}
   - {{id: late, match: {{path: /late}}, upstream: {{service: model, timeout: 1s}}}}
   - {{id: login, match: {{path: /login}}, upstream: model, limits: [{{name: tokens, cost: "response.status == 401 ? 1 : 0"}}]}}
-  - {{id: header, match: {{path: /header}}, upstream: model, limits: [{{name: tokens, usage: "header:X-Cost"}}]}}
-  - {{id: trailer, match: {{path: /trailer}}, upstream: model, limits: [{{name: tokens, usage: "trailer:x-rows"}}]}}
-  - {{id: member, match: {{path: /member}}, upstream: model, limits: [{{name: tokens, cost: "response.body['/usage/prompt_tokens'] + size(request.path)"}}]}}
+  - {{id: header, match: {{path: /header}}, upstream: model, limits: [{{name: tokens, usage: "header:X-Cost", reserve: 1}}]}}
+  - {{id: trailer, match: {{path: /trailer}}, upstream: model, limits: [{{name: tokens, usage: "trailer:x-rows", reserve: 1}}]}}
+  - {{id: member, match: {{path: /member}}, upstream: model, limits: [{{name: tokens, cost: "response.body['/usage/prompt_tokens'] + size(request.path)", reserve: 1}}]}}
   - {{id: strict, match: {{path: /strict}}, upstream: model, request_body: {{remove: [/stream_options]}}}}
   - {{id: unpriced, match: {{path: /unpriced}}, upstream: model, limits: [{{name: tokens, cost: "response.body['/absent']", reserve: 3}}]}}
-  - {{id: own, match: {{path: /own}}, direct_response: {{status: 202}}, limits: [{{name: tokens, cost: response.status}}]}}
+  - {{id: own, match: {{path: /own}}, direct_response: {{status: 202}}, limits: [{{name: tokens, cost: response.status, reserve: 1}}]}}
+  - {{id: guessed, match: {{path: /guessed}}, upstream: model, limits: [{{name: tokens, usage: openai_chat}}]}}
+  - {{id: small, match: {{path: /small}}, upstream: model, limits: [{{name: small, usage: openai_chat}}]}}
   - {{id: money, match: {{path: /money}}, upstream: model, limits: [{{name: money, usage: openai_chat, cost: "usage.output * 1000000000", reserve: {{from_request: true}}}}]}}
 upstreams:
   model: {{endpoints: ['{model}'], retries: 0}}
@@ -114,6 +117,56 @@ pub(super) const ENDS_WITH_PROMPT: [(&str, &str, u64); 7] = [
     ("/chat", "failed", 3),
     ("/own", "json", 202),
 ];
+
+/// Checks that a `GET`, whose response repeats a stored usage, costs nothing unless it names
+/// another method.
+pub(super) async fn expect_free_fetch(node: SocketAddr, proxy: SocketAddr) -> anyhow::Result<()> {
+    for (target, cost) in [("/chat", 0), ("/chat?_method=POST", TOKENS)] {
+        let before = remaining(node, "tokens").await?;
+        let response = http::get(proxy, target, &[("x-do", "json")]).await?;
+        ensure!(response.text().contains("usage"), "{response:?}");
+        wait_remaining(node, "slots", 1, TIMEOUT).await?;
+        ensure!(before - remaining(node, "tokens").await? == cost, "{target}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn stored_response_is_not_charged_again() -> anyhow::Result<()> {
+    at_both_edges(async |_, node, edge| {
+        expect_free_fetch(node, edge).await?;
+        // A WebSocket is no fetch, so it holds the estimate.
+        let before = remaining(node, "tokens").await?;
+        let mut socket = TcpStream::connect(edge).await?;
+        let head = "GET /chat HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket";
+        socket.write_all(format!("{head}\r\nx-do: hang\r\n\r\n").as_bytes()).await?;
+        wait_remaining(node, "tokens", before - HELD, TIMEOUT).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn default_estimate_comes_from_the_request() -> anyhow::Result<()> {
+    at_both_edges(async |_, node, edge| {
+        let body = r#"{"max_tokens":1000}"#;
+        // These responses have no usage, so each request costs its estimate.
+        for (content_type, estimate) in [("application/json", 1019), ("text/plain", 4096)] {
+            let before = remaining(node, "tokens").await?;
+            let headers = [("x-do", "200"), ("content-type", content_type)];
+            ensure!(http::post(edge, "/guessed", &headers, body).await?.status == 200);
+            wait_remaining(node, "slots", 1, TIMEOUT).await?;
+            ensure!(before - remaining(node, "tokens").await? == estimate, "{content_type}");
+        }
+        // The guess for a request without a cap leaves a small budget usable.
+        for left in [900, 800] {
+            ensure!(http::post(edge, "/small", &[("x-do", "200")], "{}").await?.status == 200);
+            wait_remaining(node, "small", left, TIMEOUT).await?;
+            wait_remaining(node, "slots", 1, TIMEOUT).await?;
+        }
+        Ok(())
+    })
+    .await
+}
 
 #[tokio::test]
 async fn each_end_is_settled_once() -> anyhow::Result<()> {

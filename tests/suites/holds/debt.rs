@@ -12,10 +12,10 @@ use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
 
 const SECTIONS: &str = "limits:
-  bucket: {by: [user], rate: 100/365d, overdraft: true}
-  sliding: {by: [user], limit: 100, window: 365d, algorithm: sliding_window, overdraft: true}
+  bucket: {by: [user], rate: 100/365d}
+  sliding: {by: [user], limit: 100, window: 365d, algorithm: sliding_window}
   fixed: {by: [user], limit: 100, window: 365d, overdraft: true}
-  strict: {by: [user], rate: 100/365d}
+  strict: {by: [user], rate: 100/365d, overdraft: false}
 ";
 
 async fn call(node: SocketAddr, path: &str, body: Value) -> anyhow::Result<Value> {
@@ -54,7 +54,7 @@ async fn check_debt(node: SocketAddr) -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn only_overdraft_records_outside_debt() -> anyhow::Result<()> {
+async fn reported_costs_become_debt_unless_refused() -> anyhow::Result<()> {
     check_debt(Tollgate::builder().sections(SECTIONS).start().await?.http_addr()).await?;
     let cluster = Cluster::start(LIMITS, SECTIONS).await?;
     wait_level(&cluster, NEW).await?;

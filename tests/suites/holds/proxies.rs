@@ -8,7 +8,7 @@ use tollgate_tests::envoy::{self, Envoy};
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
-use super::costs::{BUDGET, ENDS, HELD, expect_costs, proxy_sections};
+use super::costs::{BUDGET, ENDS, HELD, expect_costs, expect_free_fetch, proxy_sections};
 use super::model::{Model, TOKENS};
 use super::{TIMEOUT, open, remaining, wait_remaining};
 use crate::listeners::closed::{create_token, start_agent};
@@ -39,6 +39,7 @@ async fn envoy_holds_and_settles() -> anyhow::Result<()> {
         let envoy = Envoy::start_text(&binary, &text, &[]).await?;
         let (node, proxy) = (node.http_addr(), envoy.address());
         expect_costs(node, proxy, &ENDS).await?;
+        expect_free_fetch(node, proxy).await?;
         let unfinished = ["wait", "failed", "cut_json"].map(|action| ("/chat", action, HELD));
         expect_costs(node, proxy, &unfinished).await?;
 

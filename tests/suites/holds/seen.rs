@@ -96,8 +96,12 @@ impl Operator<'_> {
         ] {
             self.sees_usage(fields.clone()).await?;
             fields["over_by_holds"] = true.into();
-            self.sees(&format!("explain --url http://a/ -H x-api-key:{key}"), "counters", fields)
-                .await?;
+            self.sees(
+                &format!("explain --method POST --url http://a/ -H x-api-key:{key}"),
+                "counters",
+                fields,
+            )
+            .await?;
         }
         let slots = json!({"held": 2, "requests": 2, "reset_after_seconds": null});
         for line in ["counters top", "counters find --over"] {

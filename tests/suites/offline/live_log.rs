@@ -24,7 +24,7 @@ route_defaults: {auth: keys}
 routes:
   - {id: plan, match: {path: /0}, limits: [plan], upstream: shop}
   - {id: tenant, match: {path: /1}, auth: none, limits: [tenant], upstream: shop}
-  - {id: sized, match: {path: /2}, limits: [{name: sized, cost: response.status}], upstream: shop}
+  - {id: sized, match: {path: /2}, limits: [{name: sized, cost: response.status, reserve: 1}], upstream: shop}
   - {id: banned, match: {path: /3}, auth: none, limits: [banned], upstream: shop}
   - {id: scope, match: {path: /4}, scopes: [read], limits: [plan], upstream: shop}
   - {id: role, match: {path: /5}, allow: \"'admin' in identity.roles\", upstream: shop}

@@ -76,6 +76,20 @@ fn size_takes_the_largest_reading() {
 }
 
 #[test]
+fn only_anthropic_takes_zero_for_a_cap() {
+    for (format, body, cap, is_binding) in [
+        (Anthropic, r#"{"max_tokens":0}"#, Some(0), true),
+        (Anthropic, r#"{"max_tokens":0,"max_tokens":7}"#, Some(7), true),
+        (Anthropic, r#"{"max_tokens":0,"max_tokens":null}"#, Some(0), false),
+        (Anthropic, r#"{"Max_Tokens":0}"#, None, false),
+        (OpenAiChat, r#"{"max_tokens":0}"#, None, false),
+    ] {
+        let size = request_size(format, body.as_bytes()).unwrap();
+        assert_eq!((size.output_cap, size.is_cap_binding), (cap, is_binding), "{body}");
+    }
+}
+
+#[test]
 fn ignorable_caps_do_not_bind() {
     for (format, body) in [
         (OpenAiChat, r#"{"max_tokens":7,"max_tokens":null}"#),

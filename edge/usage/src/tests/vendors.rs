@@ -25,6 +25,61 @@ fn variants_have_their_billed_tokens() {
     }
 }
 
+/// The input, output, read and written tokens of a JSON response, at the edge and behind Envoy.
+fn parts(format: UsageFormat, usage: &Value) -> [u64; 4] {
+    let case = Case::new(format);
+    let scanned = case.run_splits(json!({"usage": usage}).to_string()).0.usage.unwrap();
+    let text = usage.to_string();
+    let report = [("responded", "1"), ("complete", "1"), ("body:/usage", &text)];
+    let entries = report.into_iter().map(|(key, value)| Entry { key, value });
+    assert_eq!(summary_from_envoy(&case.selection, entries).unwrap().usage.unwrap(), scanned);
+    [scanned.input, scanned.output, scanned.cache_read, scanned.cache_write]
+}
+
+#[test]
+fn each_spelling_of_cached_tokens_counts() {
+    for (read, write) in [
+        ("cached_tokens", "cache_write_tokens"),
+        ("cache_read_input_tokens", "cache_creation_input_tokens"),
+        ("prompt_cache_hit_tokens", "cache_creation_tokens"),
+        ("num_cached_tokens", "created_cache_tokens"),
+        ("cacheReadInputTokens", "cacheWriteInputTokens"),
+        ("cached_read_tokens", "cached_write_tokens"),
+        ("cache_read_tokens", "cache_write_input_tokens"),
+        ("cached_tokens", "cached_creation_tokens"),
+    ] {
+        for (format, input, output) in [
+            (OpenAiChat, "prompt_tokens", "completion_tokens"),
+            (OpenAiResponses, "input_tokens", "output_tokens"),
+        ] {
+            let details = format!("{input}_details");
+            let zeros = json!({"cached_tokens": 0, "cache_write_tokens": 0});
+            let flat = json!({input: 100, output: 5, read: 60, write: 30, &details: zeros});
+            let nested = json!({input: 100, output: 5, &details: {read: 60, write: 30}});
+            for usage in [flat, nested] {
+                assert_eq!(parts(format, &usage), [100, 5, 60, 30], "{usage}");
+            }
+        }
+    }
+}
+
+#[test]
+fn input_always_includes_cached_tokens() {
+    for (prompt, total, read, write, input) in [
+        (368, 10_923, 10_536, 0, 10_904),
+        (900, 1_219, 200, 100, 1_200),
+        (20, 39, 15, 1_000, 1_020),
+        // A cache that is created and read at once has the same tokens in both parts.
+        (100, 119, 90, 90, 100),
+    ] {
+        let usage = json!({
+            "prompt_tokens": prompt, "completion_tokens": 19, "total_tokens": total,
+            "cache_read_input_tokens": read, "cache_creation_input_tokens": write,
+        });
+        assert_eq!(parts(OpenAiChat, &usage), [input, 19, read, write], "{usage}");
+    }
+}
+
 #[test]
 fn late_error_event_is_a_failure() {
     for (format, error) in [

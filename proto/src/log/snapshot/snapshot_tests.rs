@@ -52,6 +52,7 @@ fn populated() -> Replica {
         id: tollgate_core::key::ReservationId::from_halves(7, 8),
         hold_for: Duration::from_secs(60),
         holds: vec![hold],
+        accepts_late_commit: true,
         combiner: tollgate_core::command::Combiner {
             items: vec![tollgate_core::command::DescriptorMatch::Counted(0..1)],
             modes: tollgate_core::decision::Modes::default(),

@@ -22,3 +22,4 @@ pub(super) const ONE_REFUND: u32 = 20;
 pub(super) const PLANS: u32 = 21;
 pub(super) const RESET_REFUNDS: u32 = 22;
 pub(super) const EXACT_REFUNDS: u32 = 23;
+pub(super) const LATE_COMMITS: u32 = 24;

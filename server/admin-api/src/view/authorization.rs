@@ -225,7 +225,8 @@ pub struct LimitUseView {
     /// Whether the limit would apply because the evaluation of a `when` fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub when_failed: bool,
-    /// Why the limit would not apply: `exempt`, `when`, `on_missing` or `cost`. For a shadow limit,
+    /// Why the limit would not apply: `exempt`, `when`, `on_missing`, `cost` or `usage`.
+    /// For a shadow limit,
     /// also the reason code with which an enforced one would reject the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<String>,

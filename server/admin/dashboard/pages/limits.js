@@ -156,7 +156,7 @@ function summary(row) {
       ["Usage history", row.metered && "Kept (metered)"],
       ["Burst", row.burst !== row.limit && number(row.burst)],
       ["Algorithm", algorithm(row)],
-      ["Overdraft", row.overdraft && "Costs that callers report afterwards can become debt"],
+      ["Overdraft", row.overdraft && "Every denied rate-limit call becomes debt"],
       ["Named limit", row.named],
       ["If store unavailable", row.on_unavailable],
       ["Hits (last minute)", number(row.used.hits)],

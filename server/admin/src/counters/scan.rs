@@ -10,7 +10,6 @@ use tollgate_core::bucket::Bucket;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
 use tollgate_core::limit::Quota;
-use tollgate_core::reservation::ReservationKind;
 use tollgate_core::store::{FULL, KeyRange, Slot};
 use tollgate_core::time::Now;
 use tollgate_service::decide::{DecideError, Decider};
@@ -62,7 +61,7 @@ pub(super) fn visit(
     let is_wanted = |key| range.get().contains(key);
     let mut held = BTreeMap::new();
     ledger.visit_reservations(|one| {
-        let is_request = one.reservation.kind != ReservationKind::Api;
+        let is_request = one.reservation.is_admission();
         for (part, hits) in one.holds() {
             if is_wanted(part.key) && (is_request || part.quota.is_concurrent()) {
                 let none = Holders { quota: part.quota, hits: 0, requests: 0 };

@@ -13,7 +13,7 @@ use tollgate_auth::{
     AuthRequest, AuthVerdict, AuthnResult, CertificateNames, CredentialError, Fingerprint, Headers,
     Identity, LimitAttribute, PREVIEW_KEY, ROUTE_KEY, Uncounted, reasons,
 };
-use tollgate_core::limit::NAMED_DOMAIN;
+use tollgate_core::limit::{NAMED_DOMAIN, Overdraft};
 use tollgate_core::time::Wall;
 use tollgate_edge::{RequestBody, Route};
 use tollgate_service::authorize::{
@@ -275,7 +275,7 @@ fn met_counter(
         over_by_holds: is_over
             && state.ban_ends_after_seconds == 0
             && (needed..needed.saturating_add(state.held)).contains(&quota.burst()),
-        overdraft: limit.is_some_and(|limit| limit.overdraft),
+        overdraft: limit.is_some_and(|limit| limit.overdraft == Overdraft::All),
     }
 }
 

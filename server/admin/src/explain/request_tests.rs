@@ -34,6 +34,9 @@ fn any_file() -> impl Strategy<Value = String> {
     let modes = (prop::bool::weighted(0.15), any::<bool>());
     (limits, [early(), early()], [late(), late()], modes).prop_map(
         |([a, b, c, d], [before, failed], [open, keyed], (shadow, quota))| {
+            // A route cannot list a limit of `authorization.limits`.
+            let is_on_route = open.contains('a') || keyed.contains('a');
+            let before = if is_on_route { before.trim_start_matches(['a', ',', ' ']) } else { &before };
             format!(
                 "ratelimit: {{shadow_mode: {shadow}, quota_mode: {quota}}}
 limits: {{a: {a}, b: {b}, c: {c}, d: {d}}}

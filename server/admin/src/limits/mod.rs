@@ -4,7 +4,7 @@ mod reading;
 
 use tollgate_admin_api::view::{LimitRow, Limits};
 use tollgate_config::distinct_limits;
-use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, NAMED_DOMAIN, Quota, Unit};
+use tollgate_core::limit::{Bound, Domain, Limit, LimitSet, NAMED_DOMAIN, Overdraft, Quota, Unit};
 use tollgate_core::plan::is_unprintable;
 use tollgate_core::time::NANOS_PER_SECOND;
 use tollgate_reload::{ServerState, StatusSnapshot};
@@ -67,7 +67,7 @@ fn row(domain: &str, limit: &Limit) -> LimitRow {
         penalty_min_seconds: quota.and_then(|it| it.penalty?.min()).map(time_format::seconds),
         penalty_max_seconds: quota.and_then(|it| it.penalty?.max()).map(time_format::seconds),
         wait_seconds: (!limit.wait.is_zero()).then(|| time_format::seconds(limit.wait)),
-        overdraft: limit.overdraft,
+        overdraft: limit.overdraft == Overdraft::All,
         shadow: limit.shadow,
         quota_mode: limit.quota_mode,
         unlimited: quota.is_none(),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use tollgate_admin_api::view::HoldState;
 use tollgate_core::bucket::{Bucket, Outcome};
 use tollgate_core::descriptor::Charge;
-use tollgate_core::limit::{Bound, Limit, NAMED_DOMAIN, Overflow, Quota};
+use tollgate_core::limit::{Bound, Limit, NAMED_DOMAIN, Overdraft, Overflow, Quota};
 use tollgate_core::time::Now;
 use tollgate_service::snapshot::ActiveConfig;
 use tollgate_telemetry::time_format;
@@ -73,7 +73,7 @@ fn records_debt(active: &ActiveConfig, limit: &Limit) -> bool {
         limit.named.as_ref().map(|it| &*it.name).or(limit.name.as_deref().filter(|_| is_named));
     let is_billed = matches!(limit.bound, Bound::Limited(quota) if quota.is_billed());
     limit.wait.is_zero()
-        && (limit.overdraft
+        && (limit.overdraft == Overdraft::All
             || is_billed
             || name.is_some_and(|name| has_response_cost(active, name)))
 }

@@ -165,8 +165,8 @@ impl Operation {
     fn settles(self) -> Self {
         self.error(
             404,
-            "`unknown_reservation`: the reservation never existed, has expired, or was committed, \
-             cancelled or released.",
+            "`unknown_reservation`: the reservation never existed, or was committed, cancelled or \
+             released. An expired one can still be committed or cancelled.",
         )
     }
 

@@ -60,11 +60,12 @@ pub(super) const OPERATIONS: &[(&str, &str)] = &[
     (
         "commit",
         "The hits count in the window of the commit, against the limits as they are configured \
-         then. A limit that was removed applies as it did at the reservation. Hits beyond the \
-         reservation are used only as far as every enforced limit has room, and the rest is \
-         returned as `uncharged`. A shadow limit counts the hits as far as it has room. During \
-         a penalty, a commit uses at most the held hits. A limit with `overdraft` is charged in \
-         full. A concurrency limit frees its slots and is not charged.\n\n\
+         then. A limit that was removed applies as it did at the reservation. Hits that do not fit \
+         are recorded as debt. With `overdraft: false`, they are returned as `uncharged` instead, \
+         and during a penalty a commit uses at most the held hits. A concurrency limit frees its \
+         slots and is not charged.\n\n\
+         A commit counts once, also after the reservation has expired. On a metered or credit \
+         limit, a repeat within a day returns `repeated: true`.\n\n\
          The reservation's ID is the only credential needed. In a cluster, any node accepts the \
          commit.",
     ),

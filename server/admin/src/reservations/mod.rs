@@ -13,7 +13,6 @@ use tollgate_admin_api::view::{HoldRow, ReservationRow, Reservations, Reservatio
 use tollgate_core::key::{Key, ReservationId};
 use tollgate_core::plan::Label;
 use tollgate_core::replica::Selection;
-use tollgate_core::reservation::ReservationKind;
 use tollgate_registry::access::Actor;
 use tollgate_registry::audit::{self, Action, AuditEvent};
 use tollgate_service::decide::{CallOptions, DecideError, Decider, Origin, SettleError};
@@ -283,7 +282,7 @@ fn rows(
             ends_after_seconds: time_format::seconds(reservation.expiry.since(now.log)),
             address: decider.origin_of(reservation.id).map(|origin| origin.to_string()),
             holds: Vec::new(),
-            request: reservation.kind != ReservationKind::Api,
+            request: reservation.is_admission(),
         });
         row.holds.extend(one.holds().map(|(part, hits)| HoldRow {
             key: format_key(part.key),

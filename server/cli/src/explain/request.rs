@@ -179,7 +179,7 @@ fn counter_notes(
     let notes = [
         (is_estimate, "the cost is an estimate, and is settled from the response"),
         (counter.over_by_holds, "only holds are in the way; see `tollgate reservations list`"),
-        (counter.overdraft, "overdraft: costs that callers report afterwards can become debt"),
+        (counter.overdraft, "overdraft: every denied rate-limit call becomes debt"),
     ];
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))
 }
@@ -192,6 +192,7 @@ fn uncounted_text(LimitUseView { limit, skipped, rejected, .. }: &LimitUseView) 
         Some("when") => "`when` is false",
         Some("on_missing") => "a value is missing, and `on_missing` is `skip`",
         Some("cost") => "the cost is 0",
+        Some("usage") => "this request makes the model generate nothing",
         Some(other) => &reason_text(other),
     };
     Some(format!("{limit}: skipped, because {why}"))

@@ -147,8 +147,8 @@ impl FileParser<'_> {
         {
             self.report_entry(node, key_path, "mode", message);
         }
-        let overdraft = self.boolean(node, key_path, "overdraft");
-        if overdraft && mode != Mode::Exact {
+        let overdraft = node.entry("overdraft").map(|_| self.boolean(node, key_path, "overdraft"));
+        if overdraft == Some(true) && mode != Mode::Exact {
             self.report_entry(node, key_path, "overdraft", LEASED_OVERDRAFT);
         }
         Some(Limit {
@@ -156,7 +156,7 @@ impl FileParser<'_> {
             replaces,
             on_unavailable,
             mode,
-            overdraft,
+            overdraft: overdraft.into(),
             ..Limit::new(bound, Arc::from(""))
         })
     }

@@ -104,13 +104,16 @@ pub(crate) struct RawLimit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
     pub(crate) concurrent: Option<u32>,
-    /// Lets rate-limit calls and commits record hits beyond the limit as debt. Default: false.
+    /// Whether rate-limit calls and commits record hits beyond the limit as debt. Default: for
+    /// commits and `hits_addend`.
     ///
-    /// Set it for costs that are reported afterwards, as with Envoy's `apply_on_stream_done`. These
-    /// calls need no credentials. A route's own settlement records debt without it. See
+    /// Write `false` if Envoy sends `hits_addend` before the request runs, so that a denied cost is
+    /// free. `true` also records the hit of a denied call without `hits_addend`. A route's own
+    /// settlement, and a commit on a metered limit, always record debt. See
     /// `docs/concepts/limits.md#debt`.
-    #[serde(default)]
-    pub(crate) overdraft: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "bool"))]
+    pub(crate) overdraft: Option<bool>,
     /// Counting algorithm. Default: `token_bucket` with `rate`, `fixed_window` with `limit`.
     ///
     /// A token bucket rounds its rate down by up to 0.1% at a million hits a second, 10% at 100

@@ -54,13 +54,14 @@ pub(crate) struct RawLimitUse {
     #[serde(default)]
     pub(crate) usage: String,
     /// Hits held until a cost from the response is known: a number, a CEL expression over the
-    /// request, or `{from_request: true}`. Default: 1. Range: 1 to {HITS_MAX}.
+    /// request, or `{from_request: true}`. Default: depends on the cost. Range: 1 to {HITS_MAX}.
     ///
-    /// On a metered or credit limit, a `cost` that only chooses among constants holds the largest
-    /// by default. A number above the caller's whole quota is cut to that quota.
+    /// A `cost` that only chooses among constants holds the largest by default. The `usage` of a
+    /// language model takes its estimate from the request, and treats a body that it cannot read as
+    /// one without an output cap. Any other cost requires `reserve`.
     ///
-    /// An expression holds at least 1. `tollgate check` warns if a constant price exceeds the hold,
-    /// or if any other price has no `reserve`.
+    /// A number above the caller's whole quota is cut to that quota. An expression holds at
+    /// least 1. `tollgate check` warns if a constant price exceeds the hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "RawReserve"))]
     pub(crate) reserve: Option<RawReserve>,
@@ -82,6 +83,9 @@ pub(crate) enum RawReserve {
     Estimate(RawEstimate),
 }
 
+/// The output that is assumed for a request without a cap: a long answer, yet far below a real budget.
+pub(crate) const OUTPUT_TOKENS_DEFAULT: u64 = 4_096;
+
 /// An estimate from the body of a request to a language model.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
@@ -93,7 +97,7 @@ pub(crate) struct RawEstimate {
     pub(crate) from_request: bool,
     /// Output tokens that are assumed for a request without a cap. Default: 4096.
     #[serde(default)]
-    pub(crate) default: Integer<0, HITS_MAX, 4_096>,
+    pub(crate) default: Integer<0, HITS_MAX, OUTPUT_TOKENS_DEFAULT>,
 }
 
 /// A number of hits, or an expression.

@@ -69,7 +69,7 @@ pub(super) use self::jwks::RawKeys;
 pub(super) use self::limit::{
     RawAlgorithm, RawColdStart, RawLimit, RawMode, RawOnUnavailable, RawPenalty,
 };
-pub(super) use self::limit_use::{RawCost, RawLimitUse, RawReserve};
+pub(super) use self::limit_use::{OUTPUT_TOKENS_DEFAULT, RawCost, RawLimitUse, RawReserve};
 pub(super) use self::listeners::{OFF, RawAdminListener, RawClientAuth, RawListeners, RawTls};
 pub(crate) use self::node::RawNode;
 pub use self::provider::LEEWAY_MAX;

@@ -24,7 +24,7 @@ upstreams:
 routes:
   - id: a
     auth: name
-    limits: [{name: name}, {name: tokens, cost: response.status}]
+    limits: [{name: name}, {name: tokens, cost: 'response.status < 400 ? 1 : 0'}]
     compose: {requests: [{name: a, service: name, path: /a}]}
 ";
 

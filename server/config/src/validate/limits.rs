@@ -49,11 +49,11 @@ pub(super) fn validate(
             on_unavailable: limit.on_unavailable.map(Into::into).unwrap_or_default(),
             mode: limit.mode.map(Into::into).unwrap_or_default(),
             wait: wait(&field.key("wait"), limit, &quota),
-            overdraft: limit.overdraft,
+            overdraft: limit.overdraft.into(),
             // Clients would read slots as a rate.
             is_hidden: !limit.headers || quota.is_concurrent(),
         };
-        if limit.overdraft && options.mode != Mode::Exact {
+        if limit.overdraft == Some(true) && options.mode != Mode::Exact {
             field.key("overdraft").reject(LEASED_OVERDRAFT, "remove `mode` or `overdraft`");
         }
         if quota.bans() {
@@ -210,7 +210,7 @@ fn concurrency(limit: &Field<'_>, raw: &RawLimit, slots: u32) -> Option<Quota> {
         ("burst", raw.burst.is_some()),
         ("penalty", raw.penalty.is_some()),
         ("initial_state", raw.initial_state.is_some()),
-        ("overdraft", raw.overdraft),
+        ("overdraft", raw.overdraft == Some(true)),
         ("metered", raw.metered),
         ("mode", raw.mode.is_some_and(|mode| mode != RawMode::Exact)),
     ];

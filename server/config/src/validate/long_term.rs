@@ -34,16 +34,17 @@ pub(super) fn validate(
         refuse_inexact(field, name, config, raw);
     }
     if let Some(key) = chosen_key(name, config, raw) {
-        // Nobody expects an address to have an account.
-        if quota.is_billed() || key != "ip" {
-            field.key("by").warn(
-                format!(
-                    "clients choose the value of `{}`, so the limit's counters can be evicted, and \
-                     keep no usage history",
-                    excerpt(key)
-                ),
-                "count by `client`, `user`, `key` or a claim; for one more key, set `max_values`",
+        let cause = format!("clients choose the value of `{}`", excerpt(key));
+        let help =
+            "count by `client`, `user`, `key` or a claim; for one more key, set `max_values`";
+        if raw.metered {
+            field.key("by").reject(
+                format!("{cause}, so the limit cannot keep the history that `metered` asks for"),
+                format!("{help}; or remove `metered`"),
             );
+        } else if quota.is_billed() || key != "ip" {
+            // Nobody expects an address to have an account.
+            field.key("by").warn(format!("{cause}, so the limit's counters can be evicted"), help);
         }
         return (quota, calendar);
     }

@@ -45,6 +45,16 @@ fn chosen_keys_stay_evictable() {
 }
 
 #[test]
+fn metered_limit_without_history_is_refused() {
+    let file =
+        |keys| format!("{NODE}limits: {{a: {{limit: 1, window: month, metered: true, {keys}}}}}");
+    for keys in ["by: [ip]", "by: ['header:x-tenant']", "by: [client, 'query:model']"] {
+        assert_issues(&errors_in(&file(keys)), &["limits.a.by: `metered`"]);
+    }
+    assert_issues(&errors_in(&file("by: [client, 'query:model'], max_values: 9")), &[""; 0]);
+}
+
+#[test]
 fn webhook_needs_a_safe_url_and_a_referenced_secret() {
     for (url, expected) in
         [("http://a.example", "insecure_http"), ("https://10.0.0.1", "private_networks")]

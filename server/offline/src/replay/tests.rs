@@ -102,7 +102,10 @@ routes: [{id: api, auth: none, limits: [{name: tokens, values: {account: 'body:/
           cost: usage.total, usage: openai_chat, reserve: 10}]}]";
     let line = |millis, account: &str| {
         let limits = format!("tokens account={account} held=10");
-        own(millis, &json!({"limits": limits, "settled": "tokens cost=95 basis=response"}))
+        own(
+            millis,
+            &json!({"method": "POST", "limits": limits, "settled": "tokens cost=95 basis=response"}),
+        )
     };
     let report = replay(file, None, [line(0, "ann"), line(10, "bob"), line(20, "ann")].concat());
     let (limit, differences) = (&report.limits[0], report.differs_from_log.as_ref().unwrap());

@@ -4,13 +4,14 @@
 use std::sync::{Arc, LazyLock};
 
 use tollgate_auth::{
-    Cost, Expression, HoldSettings, LimitAttribute, ResponseCost, ResultType, RouteLimit,
+    Cost, EstimateSource, Expression, HoldSettings, LimitAttribute, ResponseCost, ResultType,
+    RouteLimit,
 };
 
 /// Keeps a limit's cost open until its request ends. The logged cost then replaces the result.
 static OPEN_COST: LazyLock<Option<ResponseCost>> = LazyLock::new(|| {
     let expression = Arc::new(Expression::compile("response.status", ResultType::Cost).ok()?);
-    Some(ResponseCost { expression, usage: None, is_estimated_from_request: false })
+    Some(ResponseCost { expression, usage: None, estimate: EstimateSource::Route })
 });
 
 /// The `KEY=VALUE` pairs of one limit's report.

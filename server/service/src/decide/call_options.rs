@@ -9,6 +9,7 @@ use tollgate_core::descriptor::Request;
 use tollgate_core::plan::{Item, Plan};
 use tollgate_core::time::Monotonic;
 
+use super::late_costs::names_cost;
 use super::unknown_limits::has_unknown_limit;
 use super::{CallSource, Credential, Decider};
 use crate::snapshot::{ActiveConfig, RecordUse};
@@ -34,7 +35,7 @@ pub struct CallOptions {
     pub credential: Option<Box<Credential>>,
     /// The longest delay that the caller accepts instead of a denial.
     pub wait_max: Duration,
-    /// The hits may be for work that is already done, so limits with `overdraft` record them.
+    /// The hits may be for work that is already done, so limits record them as `overdraft` says.
     pub may_overdraw: bool,
     /// The caller is an agent that applies `on_unavailable: local` with a share of its own.
     pub has_local_share: bool,
@@ -83,21 +84,8 @@ impl CallOptions {
         if plan.is_billed {
             self.add_tier(active, &mut plan);
         }
-        if active.keeps_late_charges && self.may_overdraw {
-            if names_cost(request) && plan.operations.iter().any(ActiveConfig::is_barred) {
-                // Its request may have run before the suspension or the block.
-                let own = decider.plan(active, request, RecordUse::Quotas).operations;
-                let barred = own
-                    .into_iter()
-                    .zip(&plan.operations)
-                    .filter(|(_, it)| ActiveConfig::is_barred(it));
-                let late: Vec<_> = barred
-                    .map(|(own, _)| own)
-                    .filter(|own| own.limit.is_some_and(|it| it.overdraft))
-                    .collect();
-                plan.operations.extend(late);
-            }
-            ActiveConfig::keep_late_charges(&mut plan);
+        if self.may_overdraw && (active.keeps_late_charges || names_cost(request)) {
+            decider.keep_late_costs(active, request, &mut plan);
         }
         // In shadow mode nothing may slow a request.
         if !self.wait_max.is_zero() && !active.responses.modes.shadow {
@@ -105,11 +93,4 @@ impl CallOptions {
         }
         plan
     }
-}
-
-/// Whether a rate-limit call sets `hits_addend`. Nothing else marks a charge that Envoy sends after
-/// the response.
-#[inline]
-pub(super) fn names_cost(request: &Request<'_>) -> bool {
-    request.hits_addend > 1 || request.descriptors.iter().any(|it| it.charge.is_some())
 }

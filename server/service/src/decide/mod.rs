@@ -11,6 +11,7 @@ mod call_options;
 mod check;
 mod clock_repair;
 mod durable_room;
+mod late_costs;
 mod origins;
 mod permissions;
 mod preview;

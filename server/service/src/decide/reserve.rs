@@ -72,12 +72,7 @@ impl Decider {
         plan.ignores_quota_mode = options.needs_all;
         for operation in &mut plan.operations {
             operation.quota.counts_refused = false;
-            // A bill must have the whole cost.
-            if operation.quota.is_metered {
-                operation.quota = operation.quota.with_overdraft();
-            }
         }
-        plan.allow_overdraft();
         let ttl = hold_for.clamp(HOLD_MIN, HOLD_MAX);
         let (charged, id) = match self.hold(&plan, request, active, ttl, options).await {
             Ok(held) => held,
@@ -150,7 +145,7 @@ impl Decider {
         let holds = plan.holds(request, self.secret());
         let id = self.ledger.reservation_id(&holds)?;
         let combiner = plan.combiner(active.responses.modes);
-        let command = Command::Hold { id, hold_for, holds, combiner };
+        let command = Command::Hold { id, hold_for, holds, combiner, accepts_late_commit: true };
         let LedgerReply { reply, at, is_replay } = self.execute(command, options).await?;
         match reply {
             Reply::Held { id, outcomes, is_held } if outcomes.len() == plan.operations.len() => {

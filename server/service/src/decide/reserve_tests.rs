@@ -137,10 +137,10 @@ fn abandoned_reservation_expires_and_is_swept(kind: LedgerKind) {
         assert_eq!((remaining(&decider, "a"), decider.totals().reservations), (0, 1));
         clock.advance(Duration::from_nanos(1));
         assert_eq!(remaining(&decider, "a"), 100, "{algorithm:?}");
-        assert_eq!(commit(&decider, id, 1).unwrap_err(), SettleError::Unknown);
         decider.tick();
         let totals = decider.totals();
         assert_eq!((totals.reservations, totals.reservations_expired), (0, 1));
+        assert_eq!((commit(&decider, id, 1).unwrap().charged, remaining(&decider, "a")), (1, 99));
     }
 }
 
@@ -352,13 +352,8 @@ fn commit_racing_expiry_is_consistent(kind: LedgerKind) {
                         // Its caller is gone.
                         continue;
                     }
-                    match decider.commit(id, number % 2, CallOptions::default()).block_on() {
-                        Ok(settled) => spent.fetch_add(settled.charged, Ordering::Relaxed),
-                        Err(error) => {
-                            assert_eq!(error, SettleError::Unknown);
-                            0
-                        }
-                    };
+                    let settled = commit(&decider, id, number % 2).unwrap();
+                    spent.fetch_add(settled.charged, Ordering::Relaxed);
                 }
             });
         }

@@ -9,7 +9,7 @@ use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Command, CommandError, Reply};
 use tollgate_core::decision::Status;
 use tollgate_core::key::Key;
-use tollgate_core::limit::Quota;
+use tollgate_core::limit::{Overdraft, Quota};
 use tollgate_core::reservation::{Reservation, ReservationId};
 use tollgate_core::store::{Part, SettleOutcome};
 
@@ -20,7 +20,7 @@ use crate::snapshot::ActiveConfig;
 /// Why a reservation could not be committed, cancelled or extended. Nothing was spent then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettleError {
-    /// The reservation never existed, has expired, or was committed or cancelled.
+    /// The reservation never existed, or has ended.
     #[error("no open reservation has this ID")]
     Unknown,
     /// See [`DecideError`]; the reservation stays open.
@@ -42,6 +42,11 @@ pub struct Settlement {
 }
 
 impl Settlement {
+    /// Whether an earlier commit had spent the hits, so that this one changed nothing.
+    pub const fn is_repeated(&self) -> bool {
+        self.reservation.is_committed()
+    }
+
     /// One status for each descriptor of the reservation's request: what remains now. Over where it
     /// had less room than was needed.
     pub fn statuses(&self) -> Vec<Status<'_>> {
@@ -51,8 +56,8 @@ impl Settlement {
 
 impl Decider {
     /// Spends the hits actually needed, in the current windows, and frees the rest of the hold.
-    /// Hits beyond the hold are spent only as far as every enforced limit allows; limits lowered
-    /// since also cap the held hits. A limit with `overdraft` is charged in full.
+    /// Hits that do not fit become debt, unless a limit has `overdraft: false`. The commit counts
+    /// once, also after the reservation has expired.
     ///
     /// # Errors
     /// [`SettleError`].
@@ -65,7 +70,7 @@ impl Decider {
         let quotas = self.current_quotas(id, &options).await?;
         let settlement = self.close(id, Command::Settle { id, hits, quotas }, options).await?;
         let Settlement { reservation, outcomes, is_replay, .. } = &settlement;
-        if !is_replay {
+        if !is_replay && !settlement.is_repeated() {
             self.reporter.count_settled(reservation, outcomes, hits, &self.active());
         }
         Ok(settlement)
@@ -119,8 +124,8 @@ impl Decider {
         Ok(Settlement { charged, uncharged, reservation: *reservation, outcomes, is_replay })
     }
 
-    /// The current quotas of a reservation's buckets, where there are any. Only the ledger knows
-    /// the buckets, and only the configuration knows the quotas.
+    /// The current quotas of a reservation's buckets. Only the ledger knows the buckets,
+    /// and only the configuration knows the quotas.
     async fn current_quotas(
         &self,
         id: ReservationId,
@@ -130,7 +135,7 @@ impl Decider {
         match self.execute(Command::Describe { id }, describe).await {
             Ok(LedgerReply { reply: Reply::Described(parts), .. }) => {
                 let active = self.active();
-                Ok(parts.iter().filter_map(|part| self.current_quota(&active, part)).collect())
+                Ok(parts.iter().map(|part| (part.key, self.current_quota(&active, part))).collect())
             }
             Ok(_) => Err(DecideError::Internal.into()),
             // It may be settled already by the same key, and the answer to that remembered.
@@ -145,12 +150,19 @@ impl Decider {
         }
     }
 
-    fn current_quota(&self, active: &ActiveConfig, part: &Part) -> Option<(Key, Quota)> {
-        active.with_operation_at(part.key, &part.text, self.ledger.now().epoch, |one| {
+    fn current_quota(&self, active: &ActiveConfig, part: &Part) -> Quota {
+        if part.quota.is_concurrent() {
+            return part.quota;
+        }
+        let epoch = self.ledger.now().epoch;
+        let configured = active.with_operation_at(part.key, &part.text, epoch, |one| {
             let quota = active.current_quota(one, part.quota.applied());
-            let overdraws = quota.is_metered || one.limit.is_some_and(|limit| limit.overdraft);
-            (one.key, if overdraws { quota.with_overdraft() } else { quota })
-        })
+            let is_strict = one.limit.is_some_and(|limit| limit.overdraft == Overdraft::Off);
+            // A bill must have the whole cost.
+            if is_strict && !quota.is_metered { quota } else { quota.with_overdraft() }
+        });
+        // The limit was removed, or the caller supplied it.
+        configured.unwrap_or_else(|| part.quota.with_overdraft())
     }
 
     /// Converts an error, and frees the origin's share of a reservation that is gone.

@@ -123,7 +123,7 @@ impl DecisionApi {
                 let settled = self.shared.decider.commit(id, hits, options).await?;
                 let (charged, uncharged) = (settled.charged, settled.uncharged);
                 let statuses = v1::statuses(&settled.statuses(), None);
-                Ok(CommitResponse { charged, uncharged, statuses })
+                Ok(CommitResponse { charged, uncharged, statuses, repeated: settled.is_repeated() })
             };
             let canonical = || message.clone();
             self.idempotent(&message.idempotency_key, "commit", call, canonical, execute).await

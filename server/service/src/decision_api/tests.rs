@@ -169,6 +169,7 @@ fn reservation_commits_cancels_or_expires(kind: LedgerKind) {
     clock.advance(Duration::from_secs(61));
     assert_eq!(remaining(&api), 63);
     let cancel = CancelRequest { reservation: third.reservation, ..Default::default() };
+    assert_eq!(api.cancel(&cancel, CALL).block_on().unwrap().statuses[0].remaining, 63);
     assert_eq!(api.cancel(&cancel, CALL).block_on(), Err(DecisionApiError::UnknownReservation));
 }
 

@@ -28,6 +28,11 @@ impl LocalDecisions {
         Self { restarted_at, ..Self::default() }
     }
 
+    /// The start of this process, while attempts of the earlier one may still be repeated.
+    pub(super) fn recent_restart(&self, now: Now) -> Option<Now> {
+        self.restarted_at.filter(|at| now.log.since(at.log) < DECISION_TIME_MAX)
+    }
+
     /// Returns the reply to an earlier attempt, or runs `execute`.
     pub(crate) fn once(
         &self,
@@ -36,9 +41,7 @@ impl LocalDecisions {
         now: Now,
         execute: impl FnOnce() -> Result<LedgerReply, LedgerError>,
     ) -> Result<LedgerReply, LedgerError> {
-        let is_early =
-            self.restarted_at.is_some_and(|at| now.log.since(at.log) < DECISION_TIME_MAX);
-        let may_be_billed = tag.is_retry && is_billed && is_early;
+        let may_be_billed = tag.is_retry && is_billed && self.recent_restart(now).is_some();
         let execute = || if may_be_billed { Err(LedgerError::TimedOut) } else { execute() };
         let mut failure = None;
         let result =

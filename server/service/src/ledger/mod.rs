@@ -153,10 +153,18 @@ impl Ledger {
                 local.execute(&call.command, &clock)
             }
         };
-        let Some(tag) = call.decision else { return execute() };
+        let Some(mut tag) = call.decision else { return execute() };
+        let now = clock();
+        if let Some(bill) = call.bill
+            && let Some(restart) = self.decisions.recent_restart(now)
+        {
+            // The journal shows a repeat that its sender has not marked.
+            let bills = local.bills.lock();
+            tag.is_retry |= bills.get(bill.kind, bill.id).is_some_and(|it| it.at < restart.log);
+        }
         let is_billed = matches!(&call.command, Command::Charge { charges, .. }
             if charges.iter().any(|op| op.quota.is_billed()));
-        self.decisions.once(tag, call.bill.is_some() || is_billed, clock(), execute)
+        self.decisions.once(tag, call.bill.is_some() || is_billed, now, execute)
     }
 
     /// A unique id for a reservation of these holds.

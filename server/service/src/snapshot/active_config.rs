@@ -7,7 +7,7 @@ use tollgate_config::{Domains, ResponseOptions};
 use tollgate_core::descriptor::{Descriptor, INLINE_DOMAIN, Request};
 use tollgate_core::key::{Key, KeySecret};
 use tollgate_core::limit::{
-    Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN, QuotaSource, Rules,
+    Bound, Domain, HeaderStyle, Limit, LimitSet, NAMED_DOMAIN, Overdraft, QuotaSource, Rules,
 };
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::time::Wall;
@@ -30,7 +30,7 @@ pub struct ActiveConfig {
     pub authorization: Arc<Authorization>,
     /// Whether any limit has a calendar or durable counters, or is one of a pair.
     pub(crate) has_long_term: bool,
-    /// Whether any limit has `overdraft`, or rules count in calendar months.
+    /// Whether any limit has `overdraft: true`, or rules count in calendar months.
     pub(crate) keeps_late_charges: bool,
     /// Domains that get no decisions.
     unavailable: UnavailableDomains,
@@ -63,7 +63,7 @@ impl ActiveConfig {
         Self {
             has_long_term,
             keeps_late_charges: responses.calendar_month
-                || limits.limits().any(|(_, it)| it.overdraft),
+                || limits.limits().any(|(_, it)| it.overdraft == Overdraft::All),
             limits,
             responses,
             is_loaded: true,

@@ -205,23 +205,6 @@ impl ActiveConfig {
         operation.limit.is_some_and(|limit| limit.id == DENYING_ID)
     }
 
-    /// Lets limits with `overdraft` record the hits that they deny. A rule's calendar month does so
-    /// too, as in envoyproxy/ratelimit.
-    pub(crate) fn keep_late_charges(plan: &mut Plan<'_>) {
-        plan.allow_overdraft();
-        for operation in plan.operations.iter_mut().filter(|it| it.quota.counts_refused_by_debt()) {
-            if operation.quota.records_debt() {
-                // No cached denial may answer for a real debt.
-                operation.quota.counts_refused = false;
-            } else if !operation.is_named()
-                // With an overdraft, a call without hits would be denied at exactly the limit.
-                && matches!(operation.charge, Charge::Hits(1..))
-            {
-                operation.quota = operation.quota.with_overdraft();
-            }
-        }
-    }
-
     fn client_of(&self, operation: &Operation<'_>) -> Option<Arc<Client>> {
         self.authorization.client(operation.named_value("client")?)
     }

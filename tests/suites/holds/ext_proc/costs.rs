@@ -10,7 +10,9 @@ use tollgate_tests::held_port::HeldPort;
 use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 
-use super::super::costs::{ENDS, ENDS_WITH_PROMPT, expect_costs, open_websocket, proxy_sections};
+use super::super::costs::{
+    ENDS, ENDS_WITH_PROMPT, expect_costs, expect_free_fetch, open_websocket, proxy_sections,
+};
 use super::super::model::{DELTA, DONE, Model, TOKENS};
 use super::super::{STREAM, TIMEOUT, open, read_until, remaining, send, status, wait_remaining};
 use super::{DUPLEX, Recipe, lacks_envoy};
@@ -55,6 +57,7 @@ async fn recipe_charges_like_the_edge() -> anyhow::Result<()> {
         let envoy = recipe.with_failing_routes(gone.address()?)?.start().await?;
         let (node, proxy) = (node.http_addr(), envoy.address());
         expect_costs(node, proxy, &[&ENDS[..], &ENDS_WITH_PROMPT].concat()).await?;
+        expect_free_fetch(node, proxy).await?;
         expect_streams(&model, node, proxy).await?;
         let before = remaining(node, "tokens").await?;
         let mut cut = send(proxy, "/chat", "cut_long_json later").await?;

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderName;
-use tollgate_auth::{Cost, HoldSettings, ResponseCost, ResultType, RouteLimit, UsageSource};
+use tollgate_auth::{
+    Cost, EstimateSource, HoldSettings, ResponseCost, ResultType, RouteLimit, UsageSource,
+};
 use tollgate_core::descriptor::HITS_MAX;
 use tollgate_core::response::{ResponseSelection, UsageFormat};
 use tollgate_json::Pointer;
@@ -12,8 +14,8 @@ use tollgate_json::Pointer;
 use super::Field;
 use super::expressions::Expressions;
 use crate::raw::{
-    Ranged, RawConfig, RawCost, RawLimit, RawLimitUse, RawMode, RawOnUnavailable, RawReserve,
-    RawRoute,
+    OUTPUT_TOKENS_DEFAULT, Ranged, RawConfig, RawCost, RawLimit, RawLimitUse, RawMode,
+    RawOnUnavailable, RawReserve, RawRoute,
 };
 use crate::report::excerpt;
 
@@ -28,7 +30,6 @@ pub(super) fn validate(
     field: &Field<'_>,
     entry: &RawLimitUse,
     limit: &RawLimit,
-    is_billed: bool,
     expressions: &Expressions,
 ) -> (Cost, Option<Arc<HoldSettings>>) {
     let hold = |cost| Arc::new(HoldSettings { cost, hold_for: HOLD_FOR_DEFAULT });
@@ -58,15 +59,29 @@ pub(super) fn validate(
         return (Cost::One, None);
     }
     let largest = expression.largest_constant().map(|hits| hits.min(HITS_MAX));
+    let mut estimate = EstimateSource::Route;
     let held = match (&entry.reserve, largest) {
-        (None, Some(hits @ 2..)) if is_billed => Cost::Fixed(hits),
-        (raw, _) => reserve(field, raw.as_ref(), is_tokens, expressions),
+        (Some(raw), _) => {
+            if matches!(raw, RawReserve::Estimate(_)) {
+                estimate = EstimateSource::Body;
+            }
+            reserve(field, raw, is_tokens, expressions)
+        }
+        (None, Some(0 | 1)) => Cost::One,
+        (None, Some(hits)) => Cost::Fixed(hits),
+        (None, None) if is_tokens => {
+            estimate = EstimateSource::BodyIfReadable;
+            Cost::Fixed(OUTPUT_TOKENS_DEFAULT)
+        }
+        (None, None) => {
+            refuse_without_estimate(field, entry);
+            Cost::One
+        }
     };
-    if !is_invalid(field) && !is_invalid(&field.key("reserve")) {
-        warn_of_overrun(field, entry, &held, largest, is_tokens);
+    if let Some(largest) = largest {
+        warn_of_overrun(field, entry, &held, largest);
     }
-    let is_estimated_from_request = matches!(entry.reserve, Some(RawReserve::Estimate(_)));
-    (held, Some(hold(Some(ResponseCost { expression, usage, is_estimated_from_request }))))
+    (held, Some(hold(Some(ResponseCost { expression, usage, estimate }))))
 }
 
 /// Checks the held limits of the route at `field` together, and gives them its `hold_for`.
@@ -113,8 +128,9 @@ pub(super) fn validate_route(
     for pointer in selection.pointers.iter().filter(|it| Pointer::parse(it).is_err()) {
         section.error(format!("a cost reads the invalid JSON pointer `{}`", excerpt(pointer)));
     }
-    if route.request_body.is_some() && costs().any(|cost| cost.is_estimated_from_request) {
-        let message = "`from_request` estimates the body as the client sent it, before `request_body` edits it";
+    if route.request_body.is_some() && costs().any(|cost| cost.is_estimated_from_request()) {
+        let message =
+            "the estimate reads the body as the client sent it, before `request_body` edits it";
         section.warn(
             message,
             "if the edits change the output cap or the prompt, give `reserve` a number",
@@ -155,20 +171,20 @@ fn hits(
 /// The estimate, or with `from_request` the default output cap.
 fn reserve(
     entry: &Field<'_>,
-    raw: Option<&RawReserve>,
+    raw: &RawReserve,
     is_tokens: bool,
     expressions: &Expressions,
 ) -> Cost {
     let field = entry.key("reserve");
     match raw {
-        Some(RawReserve::Cost(cost)) => {
+        RawReserve::Cost(cost) => {
             let held = hits(&field, Some(cost), ResultType::Number, expressions);
             if held == Cost::Fixed(0) && !is_invalid(&field) {
                 field.error("`reserve` must be at least 1");
             }
             held
         }
-        Some(RawReserve::Estimate(estimate)) => {
+        RawReserve::Estimate(estimate) => {
             if !estimate.from_request {
                 field.reject(
                     "`from_request` must be true",
@@ -180,32 +196,35 @@ fn reserve(
             }
             Cost::Fixed(field.key("default").in_range(estimate.default.into()))
         }
-        None => Cost::One,
     }
 }
 
-/// Warns of a price that can exceed its hold. `largest` is the highest price, if that is known.
-fn warn_of_overrun(
-    field: &Field<'_>,
-    entry: &RawLimitUse,
-    held: &Cost,
-    largest: Option<u64>,
-    is_tokens: bool,
-) {
+/// Refuses a cost without an upper bound, for which only the operator can name an estimate.
+fn refuse_without_estimate(field: &Field<'_>, entry: &RawLimitUse) {
+    if is_invalid(field) || is_invalid(&field.key("usage")) || is_invalid(&field.key("cost")) {
+        return;
+    }
+    field.key(if entry.usage.is_empty() { "cost" } else { "usage" }).reject(
+        "this cost has no upper bound and no estimate, so parallel requests could overspend",
+        "add `reserve` with the cost of a large request, such as `reserve: 100`; `reserve: 1` \
+         lets requests start while any hit is left",
+    );
+}
+
+/// Warns of a `reserve` that is below the `largest` price.
+fn warn_of_overrun(field: &Field<'_>, entry: &RawLimitUse, held: &Cost, largest: u64) {
     let held = match (held, &entry.reserve) {
         (Cost::Expression(_), _) | (_, Some(RawReserve::Estimate(_))) => return,
         (Cost::Fixed(hits), _) => *hits,
         (Cost::One, _) => 1,
     };
-    let help = match largest {
-        Some(hits) if hits > held => format!("write `reserve: {hits}`"),
-        None if entry.reserve.is_none() && is_tokens => "add `reserve: {from_request: true}`, or the cost of a large request, such as `reserve: 4096`".to_owned(),
-        None if entry.reserve.is_none() => "set `reserve` to the cost of a large request".to_owned(),
-        _ => return,
-    };
+    if held >= largest || is_invalid(field) || is_invalid(&field.key("reserve")) {
+        return;
+    }
     let message = format!(
         "a request holds only {held} but can cost more, so parallel requests can overspend"
     );
+    let help = format!("write `reserve: {largest}`");
     field.key(if entry.usage.is_empty() { "cost" } else { "usage" }).warn(message, help);
 }
 

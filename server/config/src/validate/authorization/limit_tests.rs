@@ -70,6 +70,7 @@ fn invalid_settings_are_errors() {
             "routes[0].limits[0].cost: double",
         ),
         ("", "{name: a, usage: 'header:n', cost: usage.output}", "routes[0].limits[0].cost"),
+        ("", "{name: a, cost: response.status}", "routes[0].limits[0].cost: `reserve: 100`"),
         ("", "{name: a, reserve: 2}", "routes[0].limits[0].reserve"),
         ("", "{name: a, cost: response.status, reserve: 0}", "routes[0].limits[0].reserve"),
     ] {
@@ -85,8 +86,10 @@ fn evadable_and_ineffective_settings_are_warnings() {
         (file("", &format!("{{name: a, when: {by_header}}}")), "routes[0].limits[0].when"),
         (file("", "{name: a, cost: size(request.query)}"), "routes[0].limits[0].cost"),
         (file("", "a").replace("auth:", "hold_for: 1m, auth:"), "routes[0].hold_for"),
-(file("", "{name: a, cost: response.status}"), "routes[0].limits[0].cost"),
-(file("", "{name: a, cost: 'response.status < 400 ? 2 : 0'}"), "routes[0].limits[0].cost"),
+        (
+            file("", "{name: a, cost: 'response.status < 400 ? 2 : 0', reserve: 1}"),
+            "routes[0].limits[0].cost",
+        ),
         (file("", "{name: a, cost: 6}"), "routes[0].limits[0].cost: 5"),
         (file("by: ['header:x-real-ip']", "a"), "routes[0].limits[0]: x-real-ip"),
         (
@@ -115,6 +118,12 @@ fn evadable_and_ineffective_settings_are_warnings() {
         let own = warnings.iter().filter(|warning| !warning.path.starts_with("listeners"));
         assert_issues(&own.cloned().collect::<Vec<_>>(), &[expected]);
     }
+}
+
+#[test]
+fn limit_that_would_count_twice_is_refused() {
+    let text = file("", "a") + "\nauthorization: {limits: [a]}";
+    assert_issues(&errors_in(&text), &["routes[0].limits[0]: twice"]);
 }
 
 #[test]

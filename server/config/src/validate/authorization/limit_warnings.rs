@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use tollgate_auth::{Cost, LimitAttribute, Location, OnMissing, Policy, RouteLimit};
+use tollgate_auth::{
+    Cost, EstimateSource, LimitAttribute, Location, OnMissing, Policy, RouteLimit,
+};
 
 use super::Field;
 use crate::authorization::{Provider, ProviderSettings};
@@ -52,10 +54,10 @@ pub(super) fn warn_of_use(
     refuse_identity_headers(field, raw, route, limit);
     if raw.authorization.limits.iter().any(|other| **other == **name) {
         let message = format!(
-            "each request counts twice against the limit `{name}`, because both the route and \
+            "each request would count twice against the limit `{name}`, because both the route and \
              `authorization.limits` list the limit"
         );
-        field.warn(message, "remove the limit from the route or from `authorization.limits`");
+        field.reject(message, "remove the limit from the route or from `authorization.limits`");
     }
     let has_body = raw.limits.get(&**name).is_some_and(|limit| !limit.body.is_empty());
     if has_body && route.error_format.is_some() {
@@ -171,7 +173,8 @@ fn warn_of_holds(field: &Field<'_>, raw: &RawConfig, limit: &RouteLimit) {
         // With `from_request` the number counts tokens, and another `cost` may scale them.
         (Some(cost), Cost::Fixed(hits))
             if (1..=*hits).contains(&size)
-                && (!cost.is_estimated_from_request
+                && cost.estimate != EstimateSource::BodyIfReadable
+                && (!cost.is_estimated_from_request()
                     || cost.expression.source() == "usage.total") =>
         {
             field.key("reserve").warn(

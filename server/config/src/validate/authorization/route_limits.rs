@@ -242,10 +242,7 @@ impl<'a> NamedLimits<'a> {
                 continue;
             };
             let route_when = self.expressions.policy(&field.key("when"), &entry.when);
-            let is_billed =
-                entry.names().filter_map(|it| self.by_name.get(&**it)).any(RouteLimit::is_billed);
-            let (cost, hold) =
-                limit_costs::validate(&field, entry, raw, is_billed, self.expressions);
+            let (cost, hold) = limit_costs::validate(&field, entry, raw, self.expressions);
             let Some(by) = self.sources(&field, entry, limit, raw, patterns) else { continue };
             let mut first = RouteLimit { by, route_when, cost, hold, ..limit.clone() };
             if !entry.otherwise.is_empty() {

@@ -93,12 +93,12 @@ fn tier_sets_or_keeps_the_burst() {
 }
 
 #[test]
-fn unused_tier_and_double_charge_warn() {
+fn tier_of_an_unused_limit_warns() {
     let text = "limits: {a: {rate: 1/m}, b: {rate: 1/m}}\ntiers: {pro: {b: 2/m}}\n\
-                authorization: {limits: [a, b]}\nroutes: [{id: r, auth: none, limits: [a]}]";
+                authorization: {limits: [b]}\nroutes: [{id: r, auth: none, limits: [a]}]";
     let config = Config::parse("t.yaml", text, Path::new("")).unwrap();
     let paths: Vec<_> = config.warnings.iter().map(|warning| &warning.path).collect();
-    assert_eq!(paths, ["tiers.pro.b", "routes[0].limits[0]"]);
+    assert_eq!(paths, ["tiers.pro.b"]);
 }
 
 #[test]

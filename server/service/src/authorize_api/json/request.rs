@@ -66,7 +66,8 @@ struct Attempt {
     /// The lowest sequence that the caller still waits for or has yet to abandon. Tollgate forgets
     /// the calls below it.
     oldest: u64,
-    /// Whether an earlier attempt may have reached Tollgate.
+    /// Whether an earlier attempt may have reached Tollgate. A repeat counts once without it too,
+    /// but can then wait for a slot again, or spend a lease again.
     #[serde(default)]
     is_retry: bool,
 }

@@ -152,8 +152,10 @@ pub struct Extend {
 pub struct Commit<'a> {
     /// The hits that were spent.
     charged: u64,
-    /// The part of the cost that did not fit. Only a limit with `overdraft` records it, as debt.
+    /// The part of the cost that did not fit. Zero unless a limit has `overdraft: false`.
     uncharged: u64,
+    /// Whether an earlier commit had spent `charged` already, so this one changed nothing.
+    repeated: bool,
     /// The status of each limit after the commit.
     statuses: Vec<LimitStatus<'a>>,
 }
@@ -226,8 +228,13 @@ impl Extend {
 
 impl<'a> Commit<'a> {
     pub(super) fn from_wire(response: &'a v1::CommitResponse) -> Self {
-        let v1::CommitResponse { charged, uncharged, statuses: all } = response;
-        Self { charged: *charged, uncharged: *uncharged, statuses: statuses(all) }
+        let v1::CommitResponse { charged, uncharged, statuses: all, repeated } = response;
+        Self {
+            charged: *charged,
+            uncharged: *uncharged,
+            repeated: *repeated,
+            statuses: statuses(all),
+        }
     }
 }
 

@@ -1,0 +1,76 @@
+//! Finds the requests to a language model's API that generate nothing.
+//!
+//! Fetching, updating or cancelling a stored response returns it with the usage of its creation,
+//! which is charged already. In doubt a request is charged, because the caller writes it.
+
+use tollgate_core::method_override;
+use tollgate_core::request_body::UPGRADE_KEY;
+use tollgate_core::response::UsageFormat;
+
+use super::{LimitInput, ResponseCost, UsageSource};
+
+/// Whether `cost` reads the usage of a language model, and the request cannot cause any.
+pub(super) fn generates_nothing(cost: &ResponseCost, input: &LimitInput<'_>) -> bool {
+    let Some(UsageSource::Format(format)) = cost.usage else { return false };
+    let request = input.request;
+    // A service's own handler may call a model for any method, and reports that usage itself.
+    if request.is_from_code() {
+        return false;
+    }
+    let is_free = match request.method {
+        "GET" | "HEAD" | "OPTIONS" | "DELETE" => true,
+        "POST" => {
+            let path = request.target.split_once('?').map_or(request.target, |(path, _)| path);
+            changes_stored_response(format, path)
+        }
+        _ => false,
+    };
+    // A WebSocket begins as a GET, and an upstream may run a GET as the method that it names.
+    let is_disguise = |name: &str| name == "upgrade" || method_override::is_header(name);
+    is_free
+        && request.context_value(UPGRADE_KEY).is_none()
+        && !request.headers.iter().any(|(name, _)| is_disguise(name))
+        && method_override::in_query(request.query()).next().is_none()
+}
+
+/// Whether a `POST` to this path cancels a response, or edits the metadata of a chat completion.
+fn changes_stored_response(format: UsageFormat, path: &str) -> bool {
+    let mut segments = path.rsplit('/');
+    let last = [segments.next(), segments.next(), segments.next()];
+    let is_about_one = match (format, last) {
+        (UsageFormat::OpenAiResponses, [Some("cancel"), Some(id), Some("responses")])
+        | (UsageFormat::GeminiInteractions, [Some("cancel"), Some(id), Some("interactions")]) => {
+            !id.is_empty()
+        }
+        (UsageFormat::OpenAiChat, [Some(id), Some("completions"), Some("chat")]) => {
+            id.starts_with("chatcmpl-")
+        }
+        _ => false,
+    };
+    // With any other character, such as `;` or `%`, an upstream could read another path.
+    is_about_one && path.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_exact_paths_change_a_stored_response() {
+        use UsageFormat::{GeminiInteractions, OpenAiChat, OpenAiResponses};
+        for (format, path, expected) in [
+            (OpenAiResponses, "/v1/responses/resp_1/cancel", true),
+            (GeminiInteractions, "/v1beta/interactions/v1_Ab-c/cancel", true),
+            (OpenAiChat, "/v1/chat/completions/chatcmpl-1", true),
+            (OpenAiResponses, "/v1/responses", false),
+            (OpenAiResponses, "/v1/responses/compact", false),
+            (OpenAiResponses, "/v1/responses//cancel", false),
+            (OpenAiResponses, "/v1/responses/../cancel", false),
+            (OpenAiResponses, "/v1/responses;/responses/1/cancel", false),
+            (OpenAiChat, "/v1/chat/completions/", false),
+            (OpenAiChat, "/v1/responses/resp_1/cancel", false),
+        ] {
+            assert_eq!(changes_stored_response(format, path), expected, "{path}");
+        }
+    }
+}
