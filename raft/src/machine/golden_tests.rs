@@ -4,6 +4,7 @@
 
 mod accounts;
 mod bans;
+mod commits;
 mod hex;
 mod since;
 mod store;
@@ -166,6 +167,7 @@ fn add_recent_calls(level: u32, calls: &mut Vec<Call>) {
     calls.extend(bans::calls(level));
     calls.extend(accounts::reset_refund(level, time_of(calls.len() + 2)));
     calls.extend(accounts::exact_refund(level, time_of(calls.len() + 1)));
+    calls.extend(commits::calls(level));
     calls.extend(store::commands(level).into_iter().map(Call::new));
 }
 
@@ -269,6 +271,7 @@ fn admissions() -> Vec<Command> {
             hold_for,
             holds: holds[..1].to_vec(),
             combiner: Combiner::all_of(1),
+            accepts_late_commit: false,
         },
         Command::Extend { id: id(6), hold_for: hold_for * 2 },
         Command::Charge { charges, atomicity: Atomicity::Independent },
