@@ -47,10 +47,9 @@ impl Excess {
 pub enum Overdraft {
     /// None, because callers send their costs before the work.
     Off,
-    /// Commits, and the `hits_addend` of rate-limit calls. Nothing in such a call shows whether
-    /// Envoy sends it before the request or after it.
+    /// Commits, and the `hits_addend` of rate-limit calls once the limit has had a call of zero hits.
     Costs,
-    /// Also the single hit of a rate-limit call without `hits_addend`.
+    /// Commits, and the hits of every rate-limit call.
     All,
 }
 

@@ -38,8 +38,8 @@ pub use self::edge::{
     edge_leg_requests, edge_requests,
 };
 pub use self::holds::{
-    HeldLimit, HoldGauges, count_debt, count_estimated, count_lost_hold, count_settlement,
-    count_slot_wait, set_slot_waiters,
+    HeldLimit, HoldGauges, count_debt, count_dropped_hits, count_estimated, count_lost_hold,
+    count_settlement, count_slot_wait, set_slot_waiters,
 };
 pub use self::leases::{
     LimitLeases, count_renewals, set_agent_connected, set_limit_leases, set_slices,

@@ -91,6 +91,20 @@ async fn late_costs_are_billed_by_default() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn denied_cost_before_the_work_is_free() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
+    let entries = json!([{"key": "limit", "value": "kept"}, {"key": "client", "value": "a"}]);
+    for (hits, status) in [(None, 200), (Some(600), 200), (Some(600), 429), (Some(399), 200)] {
+        let descriptors = json!([{"entries": entries, "hits_addend": hits}]);
+        let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
+        ensure!(post(node.http_addr(), "/json", &[], body).await?.status == status, "{hits:?}");
+    }
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1000);
+    ensure!(node.wait_events("charge_dropped", 1).await?[0]["hits"] == 600);
+    Ok(())
+}
+
+#[tokio::test]
 async fn denied_hit_beside_a_cost_is_free() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
     let of =
@@ -126,7 +140,8 @@ async fn suspension_keeps_a_late_charge() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
     node.run_json(&words("clients create a"))?;
     node.run_json(&words("clients suspend a"))?;
-    for (limit, hits) in [("kept", Some(600)), ("kept", None), ("strict", Some(70))] {
+    let calls = [("kept", Some(0)), ("kept", Some(600)), ("kept", None), ("strict", Some(70))];
+    for (limit, hits) in calls {
         let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]);
         let body = json!({"domain": "tollgate", "descriptors": [{"entries": entries, "hits_addend": hits}]});
         ensure!(post(node.http_addr(), "/json", &[], body.to_string()).await?.status == 429);

@@ -105,12 +105,11 @@ pub(crate) struct RawLimit {
     #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
     pub(crate) concurrent: Option<u32>,
     /// Whether rate-limit calls and commits record hits beyond the limit as debt. Default: for
-    /// commits and `hits_addend`.
+    /// commits and late costs.
     ///
-    /// Write `false` if Envoy sends `hits_addend` before the request runs, so that a denied cost is
-    /// free. `true` also records the hit of a denied call without `hits_addend`. A route's own
-    /// settlement, and a commit on a metered limit, always record debt. See
-    /// `docs/concepts/limits.md#debt`.
+    /// A `hits_addend` counts as a late cost once the limit has had a rate-limit call of zero hits.
+    /// `true` records the hits of every denied call, and `false` none. A route's own settlement, and
+    /// a commit on a metered limit, always record debt. See `docs/concepts/limits.md#debt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub(crate) overdraft: Option<bool>,

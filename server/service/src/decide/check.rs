@@ -17,6 +17,7 @@ use tollgate_core::time::{Now, saturating_nanos};
 use tollgate_proto::agent::DecideRequest;
 use tollgate_runtime::boxed::out_of_line;
 
+use super::late_costs::names_cost;
 use super::unknown_limits::has_unknown_limit;
 use super::{CallOptions, DecideError, Decider, HoldRequest, Shortage, permissions};
 use crate::ledger::leases::add_slices_to_remaining;
@@ -92,6 +93,7 @@ impl Decider {
     ) -> Result<CheckResult<'a>, DecideError> {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
+        let may_overdraw = options.may_overdraw;
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
             _ if needs_reservation(&plan) => Err(DecideError::NeedsReservation),
@@ -128,6 +130,9 @@ impl Decider {
         if !charged.is_replay {
             self.reporter.count_unknown_domain(&plan, request);
             self.reporter.count(&plan, &charged, active);
+            if may_overdraw && names_cost(request) {
+                self.reporter.count_dropped(&plan, &charged, active);
+            }
             self.reporter.observe_charged(observation, request, &plan, &charged);
         }
         Ok(charged.with_plan(plan))

@@ -1,14 +1,40 @@
 //! Lets a rate-limit call record the costs that do not fit, because their work may be done.
 //!
 //! Envoy sends a cost with `apply_on_stream_done` like any other, and ignores the verdict. If a
-//! denial dropped that cost, the budget would keep its rest, and never run out.
+//! denial dropped that cost, the budget would keep its rest, and never run out. But a cost that is
+//! sent before its request must be free if it is denied.
+//!
+//! Only the calls around it tell the two apart: a proxy that reports costs afterwards asks for each
+//! request with zero hits, and one that knows them beforehand never does.
 
+use std::collections::BTreeSet;
+
+use parking_lot::RwLock;
 use tollgate_core::descriptor::{Charge, Request};
+use tollgate_core::key::DomainTag;
 use tollgate_core::limit::{Algorithm, Mode, Overdraft};
 use tollgate_core::plan::{Item, Operation, Plan};
 
 use super::Decider;
 use crate::snapshot::{ActiveConfig, RecordUse};
+
+/// The configured limits that have had a rate-limit call of zero hits. A reload keeps them.
+#[derive(Debug, Default)]
+pub(super) struct ChargedAfterwards(RwLock<BTreeSet<DomainTag>>);
+
+impl ChargedAfterwards {
+    /// Notes a call of zero hits, and returns whether the operation's limit has had one.
+    fn learn(&self, operation: &Operation<'_>) -> bool {
+        if self.0.read().contains(&operation.domain) {
+            return true;
+        }
+        if operation.charge != Charge::Hits(0) {
+            return false;
+        }
+        self.0.write().insert(operation.domain);
+        true
+    }
+}
 
 /// Whether a rate-limit call sets `hits_addend`. Nothing else marks a charge that Envoy sends after
 /// the response.
@@ -26,11 +52,11 @@ impl Decider {
         request: &Request<'a>,
         plan: &mut Plan<'a>,
     ) {
-        allow_overdraft(request, plan);
+        allow_overdraft(request, plan, &self.charged_afterwards);
         if names_cost(request) && plan.operations.iter().any(ActiveConfig::is_barred) {
             // Its request may have run before the suspension or the block.
             let mut own = self.plan(active, request, RecordUse::Quotas);
-            allow_overdraft(request, &mut own);
+            allow_overdraft(request, &mut own, &self.charged_afterwards);
             for (at, operation) in own.operations.into_iter().enumerate() {
                 let is_barred = plan.operations.get(at).is_some_and(ActiveConfig::is_barred);
                 if is_barred && operation.quota.records_debt() {
@@ -41,7 +67,7 @@ impl Decider {
     }
 }
 
-fn allow_overdraft(request: &Request<'_>, plan: &mut Plan<'_>) {
+fn allow_overdraft(request: &Request<'_>, plan: &mut Plan<'_>, late: &ChargedAfterwards) {
     let is_atomic = plan.is_atomic();
     for (item, descriptor) in plan.items.iter().zip(request.descriptors) {
         let Item::Counted(range) = item else { continue };
@@ -49,7 +75,9 @@ fn allow_overdraft(request: &Request<'_>, plan: &mut Plan<'_>) {
         for operation in plan.operations.get_mut(range.clone()).unwrap_or_default() {
             let overdraws = match operation.limit.map(|limit| limit.overdraft) {
                 Some(Overdraft::All) => true,
-                Some(Overdraft::Costs) => is_cost && needs_overdraft(operation, is_atomic),
+                Some(Overdraft::Costs) => {
+                    is_cost && late.learn(operation) && needs_overdraft(operation, is_atomic)
+                }
                 Some(Overdraft::Off) | None => false,
             };
             let is_month = operation.quota.counts_refused_by_debt();

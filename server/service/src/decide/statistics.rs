@@ -7,7 +7,7 @@ use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{self, Entry};
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::key::HoldKey;
-use tollgate_core::limit::{Limit, Quota, level};
+use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft, Quota, level};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::reservation::Reservation;
 use tollgate_core::store::{Cost, Part};
@@ -16,6 +16,7 @@ use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
 
 use super::{ChargeResult, CheckResult, Reporter};
+use crate::events::{self, log};
 use crate::snapshot::ActiveConfig;
 
 impl Reporter {
@@ -26,6 +27,59 @@ impl Reporter {
         self.count_matching(plan, charged, active, |operation, outcome| {
             !only_over || outcome.over || operation.quota.overdraws()
         });
+    }
+
+    /// Reports the costs of a rate-limit call that only `overdraft` would have recorded.
+    #[inline(never)]
+    pub(super) fn count_dropped(
+        &self,
+        plan: &Plan<'_>,
+        charged: &ChargeResult<'_>,
+        active: &ActiveConfig,
+    ) {
+        let is_undone = plan.is_atomic() && charged.decision.overall == Code::OverLimit;
+        for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
+            let Operation {
+                quota,
+                charge: descriptor::Charge::Hits(hits @ 1..),
+                limit: Some(limit),
+                ..
+            } = operation
+            else {
+                continue;
+            };
+            let counts_refused = quota.counts_refused
+                && quota.algorithm == Algorithm::FixedWindow
+                && !quota.is_durable()
+                // Refused hits would close the window to the holders of slices.
+                && (limit.mode == Mode::Exact || outcome.after > outcome.before);
+            let is_dropped = if outcome.over { !counts_refused } else { is_undone };
+            if !is_dropped || limit.overdraft == Overdraft::Off || quota.overdraws() || limit.shadow
+            {
+                continue;
+            }
+            // A barred operation keeps half of the key of the one that it replaces.
+            let is_own =
+                |it: &Operation<'_>| it.key.high() == operation.key.high() && it.quota.overdraws();
+            if plan.operations.iter().any(is_own) {
+                continue;
+            }
+            let stats = (active.stats.get(limit.id as usize))
+                .and_then(|cached| cached.get().cloned())
+                .unwrap_or_else(|| operation_stats(&self.statistics, plan, operation));
+            metrics::count_dropped_hits(&limit.path, *hits);
+            if let Some(number) = stats.dropped_charges.count() {
+                log!(
+                    events::CHARGE_DROPPED,
+                    limit = &*limit.path,
+                    hits,
+                    number,
+                    "a denied rate-limit call's cost was not recorded, which is right if it was \
+                     sent up front; if Envoy sends it after the response, let the request's own call \
+                     send `hits_addend: 0`, or set `overdraft: true` on the limit"
+                );
+            }
+        }
     }
 
     #[inline]

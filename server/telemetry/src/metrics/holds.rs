@@ -32,8 +32,11 @@ declare_metrics! {
     SETTLED_HITS: Counter = "tollgate_settled_hits_total" { name: "as above", basis: "as above" };
     /// The part of those hits that was not measured.
     ESTIMATED_HITS: Counter = "tollgate_estimated_hits_total" { name: "as above" };
-    /// Hits that were recorded beyond a limit, by a settlement, a commit or a rate-limit call's cost.
+    /// Hits that were recorded beyond a limit, by a settlement or with `overdraft`.
     DEBT: Counter = "tollgate_debt_hits_total" { limit: "" };
+    /// Hits of denied rate-limit calls with a `hits_addend`, which `overdraft` would have recorded.
+    /// They include denied up-front costs, where nothing is lost.
+    DROPPED: Counter = "tollgate_dropped_hits_total" { limit: "" };
     /// Requests whose holds were gone before they ended, or whose end could not be reported.
     LOST: Counter = "tollgate_holds_lost_total";
 }
@@ -93,6 +96,11 @@ pub fn count_estimated(limit: &str, hits: u64) {
 /// Counts hits that were recorded beyond a configured limit.
 pub fn count_debt(limit: &str, hits: u64) {
     counter!(DEBT, "limit" => limit.to_owned()).increment(hits);
+}
+
+/// Counts hits that a configured limit without `overdraft` did not record.
+pub fn count_dropped_hits(limit: &str, hits: u64) {
+    counter!(DROPPED, "limit" => limit.to_owned()).increment(hits);
 }
 
 /// Counts a request that lost its holds.

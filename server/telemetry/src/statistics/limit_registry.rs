@@ -145,6 +145,7 @@ fn new_stats(domain: &str, name: &str, levels: Vec<String>) -> LimitStats {
         levels: levels.into(),
         counters: HitCounters::default().into(),
         samplers: Default::default(),
+        dropped_charges: Default::default(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossbeam_utils::CachePadded;
 use tollgate_core::hit_stats::HitStats;
+use tollgate_runtime::log_throttle::LogThrottle;
 
 use crate::sampler::Sampler;
 
@@ -32,6 +33,8 @@ pub struct LimitStats {
     pub counters: CachePadded<HitCounters>,
     /// Pick its charges for the node's recent activity: those within it, and those over it.
     pub(crate) samplers: [Sampler; 2],
+    /// Selects the dropped charges to log.
+    pub dropped_charges: LogThrottle,
 }
 
 impl HitCounters {
