@@ -159,7 +159,13 @@ mod tests {
             shard.charge(&op, &[op.key], now).unwrap();
             let after = shard.accounts().get(op.key);
             let mut record = Vec::new();
-            JournalRecord::encode(op.key, before.as_ref(), after, &mut record);
+            JournalRecord::encode(
+                op.key,
+                before.as_ref(),
+                after,
+                crate::log::TopUpRecords::Single,
+                &mut record,
+            );
             let opens_window = step % 2 == 0;
             assert!(record.len() < if opens_window { 4_096 } else { 1_024 }, "{}", record.len());
             replayed = JournalRecord::decode(&record).unwrap().apply(replayed.as_ref());
