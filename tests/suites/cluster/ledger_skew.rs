@@ -33,7 +33,7 @@ async fn charge(cluster: &Cluster, hundreds: Range<u32>) -> anyhow::Result<u64> 
 async fn one_group_uses_the_whole_store() -> anyhow::Result<()> {
     let sections = "counter_store: {max_counters: 6000}\n";
     let cluster = Cluster::start_with("", LIMITS, sections).await?;
-    charge(&cluster, 0..40).await?;
-    ensure!(charge(&cluster, 0..40).await? == 7, "a user has a fresh quota");
+    charge(&cluster, 0..30).await?;
+    ensure!(charge(&cluster, 0..30).await? == 7, "a user has a fresh quota");
     Ok(())
 }

@@ -105,11 +105,20 @@ async fn readme_file_survives_a_kill() -> anyhow::Result<()> {
     let (kept, _) = host.create_key("acme")?;
     let (revoked, id) = host.create_key("other")?;
     host.run(&format!("keys revoke {id} --yes"))?;
+    ensure!(node.status(&kept).await? == 200);
+    let opened = startup::events(&node.process, "data_dir_opened");
+    let dir = opened.first().and_then(|event| event["folder"].as_str()).context("no directory")?;
+    retry("the saved counter", async || {
+        let saved = fs::read(Path::new(dir).join("counters/lasting"))?;
+        ensure!(String::from_utf8_lossy(&saved).contains("acme"), "it is not saved yet");
+        Ok(())
+    })
+    .await?;
     drop(node);
 
     let node = Node::start(&mut host.serve("tollgate.yaml")?).await?;
-    ensure!(node.status(&kept).await? == 200, "the key is gone");
-    // A forgotten key would get 401.
+    // A forgotten key would get 401, and a forgotten counter 200.
+    ensure!(node.status(&kept).await? == 429, "the key or its counter is gone");
     ensure!(node.status(&revoked).await? == 403, "the revocation is gone");
     Ok(())
 }

@@ -75,7 +75,8 @@ fn downgrade_makes_no_removal_a_debt() {
 
 #[test]
 fn payment_ids_last_ninety_days() {
-    let (mut account, quota) = (Account::default(), credits(0));
+    let mut account = Account::default();
+    let quota = Quota { legacy: crate::limit::LegacyRules::default(), ..credits(0) };
     let unnamed = |id| Grant { at: noon(31).epoch, ..grant(id, "", 1) };
     account.grants = Grants::new(&Vec::from_iter((1..GRANTS_MAX as u64).map(unnamed)));
     assert_eq!(account.top_up(&quota, &grant(0, "last", 1), noon(32)), Ok(true));

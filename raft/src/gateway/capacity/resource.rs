@@ -1,14 +1,13 @@
 //! Computes one group's bound on keys, bytes or reservations from what all groups use.
 //!
-//! While the store has room, all groups are offered the same free space, so that a burst evicts
-//! nobody. A nearly full store follows the rule of a single node: the largest limits give way,
-//! wherever their counters are.
+//! Each group gets a part of the free space that grows with its usage. Its bound then never falls by
+//! much, so its shards can keep their last eighth for provisional counters. In a nearly full store the
+//! largest limits give way to smaller ones, wherever their counters are.
 
 /// The store is nearly full if less than this part of it is free.
 const FREE_DIVISOR: usize = 8;
 /// The keys that a group gets at least while it must not evict. The shards of a tiny store fill so
-/// unevenly that the fullest would evict long before the others. A larger group gets no extra room,
-/// because its shards must know their final bounds to keep room for provisional counters.
+/// unevenly that the fullest would evict long before the others.
 const SLACK_KEYS: usize = 2_048;
 /// The number of keys by which small groups may differ by chance.
 const CHANCE_KEYS: usize = 128;
@@ -32,9 +31,8 @@ impl Resource {
     /// The bound on something that can be evicted.
     pub(super) fn bound(&self) -> usize {
         if self.free() > self.capacity() / FREE_DIVISOR {
-            let share = self.used.fair_share(self.capacity());
-            let least = (SLACK_KEYS * self.per_key).min(share.saturating_add(self.free()));
-            return share.max(least);
+            let least = (SLACK_KEYS * self.per_key).min(self.part.saturating_add(self.free()));
+            return self.strict_bound().max(least);
         }
         let share = self.limit_share();
         match self.limits.iter().map(|limit| limit.excess(share)).sum() {

@@ -102,7 +102,7 @@ impl Store {
 #[test]
 fn store_with_room_evicts_nobody() {
     let tiny = GroupBounds { keys_max: 334, ..BY_KEYS };
-    for (part, keys) in [(BY_KEYS, 17_000), (BY_BYTES, 17_000), (tiny, 600)] {
+    for (part, keys) in [(BY_KEYS, 15_000), (BY_BYTES, 15_000), (tiny, 600)] {
         for groups in [&[1][..], &[0, 2], &[0, 0, 0, 1], &[0, 1, 2]] {
             let mut store = Store::new(part);
             store.add(groups, keys, AMPLE);
@@ -185,7 +185,7 @@ fn two_floods_keep_the_bounds_and_lock_nobody_out() {
             store.add(groups, 300, EXHAUSTED);
         }
         let shares = [EXHAUSTED, flood].map(|limit| store.keys_of(limit));
-        assert!(shares[0] > 11_000 && shares[1] > 1_000, "{case:?}: {shares:?}");
+        assert!(shares[0] > 11_000 && shares[1] > 500, "{case:?}: {shares:?}");
         assert!(store.keys() <= KEYS_MAX + 240, "{case:?}: {shares:?}");
         assert_eq!(store.refused(), 0, "{case:?}");
     }
@@ -229,9 +229,9 @@ fn smallest_store_locks_nobody_out() {
 #[test]
 fn repeated_first_bounds_change_nothing() {
     let mut store = Store::new(BY_KEYS);
-    store.tick();
+    store.add(&[0], 9_000, AMPLE);
     store.apply(0, Command::SetBounds(BY_KEYS));
-    assert!(store.groups[0].bounds().unwrap().keys_max >= 24_000);
+    assert!(store.groups[0].bounds().unwrap().keys_max >= 16_000);
 }
 
 #[test]

@@ -121,6 +121,7 @@ fn example_lists_every_property_with_default() {
             ".limits.*.max_values",
             ".cluster.election",
             ".cluster.replicas",
+            ".counter_store.max_counters",
             ".agent.tls",
             ".route_defaults.cors.",
             ".route_defaults.error_format.",

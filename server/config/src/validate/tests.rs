@@ -76,7 +76,7 @@ fn an_empty_file_is_every_default() {
         }
     );
     let Ledger { keys_max, bytes_max, reservations_max, .. } = config.ledger;
-    assert_eq!((keys_max, bytes_max, reservations_max), (1_000_000, 512 << 20, 100_000));
+    assert_eq!((keys_max, bytes_max, reservations_max), (11_184_810, 512 << 20, 100_000));
     assert_eq!(config.bounds.descriptors_max, 100);
     assert_eq!(config.bounds.value_bytes_max, 8_192);
     assert_eq!(config.telemetry.log_level, LogLevel::Info);

@@ -196,19 +196,22 @@ impl Hull {
             Excess::Queue { millis } => saturating_nanos(Duration::from_millis(millis.into())),
             _ => 0,
         };
-        let interval = |rate: u64| u128::from(quota.window.nanos().div_ceil(rate));
+        let refills = |rate: u64, hits: u64, nanos: u64| {
+            u128::from(hits) * u128::from(quota.window.nanos())
+                <= u128::from(nanos) * u128::from(rate)
+        };
         // Unless the file sets it, the burst grows with the rate.
         let burst = |rate| if quota.burst() == quota.limit { rate } else { quota.burst() };
         let fits = |rate: u64, &(start, before): &(u64, u64)| {
             let excess = (hits - before).saturating_sub(burst(rate));
             hit.needed <= burst(rate)
-                && u128::from(excess) * interval(rate) <= u128::from(now - start + wait)
+                && refills(rate, excess, now - start + wait)
         };
         let mut rate = rate.max(1);
         loop {
             // A start from which the bucket is full again by the next one stays so at any higher rate.
             while let (Some(first), Some(next)) = (self.points.front(), self.points.get(1))
-                && u128::from(next.1 - first.1) * interval(rate) <= u128::from(next.0 - first.0)
+                && refills(rate, next.1 - first.1, next.0 - first.0)
             {
                 self.points.pop_front();
             }

@@ -42,7 +42,9 @@ proptest! {
         hits.iter().for_each(|hit| demand.add(&quota(kind, 10), *hit));
         prop_assume!(demand.needed < u64::MAX);
         prop_assert!(!denies(&quota(kind, demand.needed), &hits));
-        prop_assert!(demand.needed == 1 || denies(&quota(kind, demand.needed - 1), &hits));
+        // At millions a minute, the next lower rate refills within the same nanosecond.
+        let lower = demand.needed - 1 - demand.needed / 100_000;
+        prop_assert!(lower == 0 || denies(&quota(kind, lower), &hits));
     }
 }
 

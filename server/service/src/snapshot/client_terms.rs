@@ -40,6 +40,10 @@ fn deny(operation: &mut Operation<'_>, limit: &'static Limit) {
     operation.key = Key::from_halves(operation.key.high(), !operation.key.low());
     operation.quota = nothing();
     operation.limit = Some(limit);
+    // Zero hits would fit. Envoy asks with those for a request whose cost it reports afterwards.
+    if operation.charge == Charge::Hits(0) {
+        operation.charge = Charge::Hits(1);
+    }
 }
 
 fn nothing() -> Quota {

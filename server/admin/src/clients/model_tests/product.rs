@@ -30,7 +30,7 @@ use tollgate_testing::block_on::BlockOn as _;
 
 use super::reference::{Books, Ending, File, Kind, PROMPT, SEEN};
 use crate::clients::ClientHandler;
-use crate::fixture::direct::{handle, with_query};
+use crate::fixture::direct::{handle, handle_async, with_query};
 use crate::keys::KeyHandler;
 
 /// Noon of 1 January 2027.
@@ -193,7 +193,7 @@ impl<'a> Product<'a> {
         let limit = self.file.name("credits");
         let body = json!({"limit": limit, "client": "acme", "id": id.to_string(), "amount": amount, "expires": expires});
         let op = op::ChangeCredits { dry_run: false, body: from_value(body).unwrap() };
-        handle(self.clients(), op).ok().map(|it| it.balance)
+        self.files.runtime.block_on(handle_async(self.clients(), op)).ok().map(|it| it.balance)
     }
 
     pub(super) fn set_tier(&self, is_pro: bool) {
