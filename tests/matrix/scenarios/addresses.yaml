@@ -25,5 +25,6 @@ steps:
   - {call: check, limit: &blocked {name: address, values: {ip: "2001:db8:1:2::1"}}, expect: {status: 429}}
   - {call: refund, limit: *blocked, expect: {status: 200}}
   - {request: /address, from: "2001:db8:1:2::2", expect: {status: 200, left: {address: 6}}}
-  # Without a route, values count as sent.
-  - {call: check, times: 2, limit: {name: unrouted, values: {ip: "2001:db8::${it}"}}, expect: {left: {unrouted: 9}}}
+  # So they do in a limit that no route uses.
+  - {call: check, limit: {name: unrouted, values: {ip: "2001:db8::1"}}, expect: {left: {unrouted: 9}}}
+  - {call: check, limit: {name: unrouted, values: {ip: "2001:DB8::2"}}, expect: {left: {unrouted: 8}}}

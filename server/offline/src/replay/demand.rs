@@ -204,8 +204,7 @@ impl Hull {
         let burst = |rate| if quota.burst() == quota.limit { rate } else { quota.burst() };
         let fits = |rate: u64, &(start, before): &(u64, u64)| {
             let excess = (hits - before).saturating_sub(burst(rate));
-            hit.needed <= burst(rate)
-                && refills(rate, excess, now - start + wait)
+            hit.needed <= burst(rate) && refills(rate, excess, now - start + wait)
         };
         let mut rate = rate.max(1);
         loop {
