@@ -19,6 +19,7 @@ mod entry;
 pub mod error_code;
 pub mod escape;
 pub mod form;
+mod group_bounds;
 pub mod hex;
 pub mod hit_stats;
 pub mod idempotency;

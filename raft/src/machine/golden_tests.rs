@@ -126,7 +126,7 @@ fn batches(level: u32) -> Vec<Batch> {
         commands.push(Command::Renew { leases: vec![lease(9, 2, 4)] });
     }
     if level >= since::RESIZING {
-        commands.extend(resizes(level, bounds));
+        commands.extend(store::resizes(level, bounds));
     }
     commands.extend((level >= since::BLOCKS).then(|| each(excessive().collect())));
     if level >= since::ADMISSIONS {
@@ -277,34 +277,6 @@ fn admissions() -> Vec<Command> {
         Command::Charge { charges, atomicity: Atomicity::Independent },
     ];
     (1..=5).map(admit).chain(rest).collect()
-}
-
-/// All keys are in one shard, which grows, and is then trimmed and compacted.
-fn resizes(level: u32, bounds: GroupBounds) -> Vec<Command> {
-    let resize = |keys_max, evicts_exhausted, weight: Option<u32>| Command::Resize {
-        bounds: GroupBounds { keys_max, ..bounds },
-        evicts_exhausted,
-        weights: weight.map(|weight| (DomainTag(2), weight)).into_iter().collect(),
-    };
-    let charges = |numbers: std::ops::Range<u64>, tag| {
-        let charge = |number: u64| {
-            let mut op = charging(3 * number, Charge::Hits(number % 10 + 1));
-            op.domain = DomainTag(tag);
-            op.quota.legacy.shares_by_domain = false;
-            op
-        };
-        Command::Charge {
-            charges: numbers.map(charge).collect(),
-            atomicity: Atomicity::Independent,
-        }
-    };
-    let mut commands =
-        vec![resize(9_000, false, None), charges(10..120, 1), resize(64, true, None)];
-    if level >= since::WEIGHTS {
-        commands.extend([resize(1_024, false, Some(341)), charges(120..134, 2)]);
-        commands.extend([charges(140..148, 1), resize(512, true, Some(341))]);
-    }
-    commands
 }
 
 /// The entries that a leader of group 0 may write, at levels that have records.
