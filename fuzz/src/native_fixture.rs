@@ -20,11 +20,11 @@ use tollgate_service::decide::Decider;
 use tollgate_service::decision_api::{DecisionApi, Shared};
 use tollgate_service::snapshot::ActiveConfig;
 
-/// One limit of each algorithm.
+/// One limit of each algorithm. They record no debt, so that nothing may exceed them.
 const LIMITS: &str = "limits:
-  fixed: { by: [k], limit: 7, window: 60s }
-  slide: { by: [k], limit: 7, window: 60s, algorithm: sliding_window }
-  drops: { by: [k], rate: 7/m, burst: 5 }
+  fixed: { by: [k], limit: 7, window: 60s, overdraft: false }
+  slide: { by: [k], limit: 7, window: 60s, algorithm: sliding_window, overdraft: false }
+  drops: { by: [k], rate: 7/m, burst: 5, overdraft: false }
 ";
 
 const START: Wall = Wall::from_nanos(1_700_000_003 * NANOS_PER_SECOND);

@@ -23,7 +23,7 @@ tiers: {pro: {plan: 5/min}}
 limits:
   plan: {by: [client], rate: 2/min}
   visitor: {by: [ip], limit: 3, window: 1m, algorithm: sliding_window, penalty: {min: 1h}}
-  tenant: {by: ['header:x-tenant'], limit: 3, window: month, metered: true}
+  tenant: {by: ['header:x-tenant'], limit: 3, window: month}
   slots: {concurrent: 1, wait: 2s}
   tokens: {limit: 100, window: 1h}
 authorization: {path_suffixes: false}

@@ -150,6 +150,8 @@ fn example_lists_every_property_with_default() {
     }
     // The default depends on `replicas`, so it applies after parsing.
     defaults["cluster"]["groups"] = crate::cluster::GROUPS_DEFAULT.into();
+    // No number means its default, so the example leaves it out.
+    defaults["counter_store"].as_object_mut().unwrap().remove("max_counters");
     // An empty guard is an error, so the example spells out what the default allows.
     defaults["route_defaults"]["allow_from"] = serde_json::json!(["0.0.0.0/0", "::/0"]);
     defaults["route_defaults"]["allow"] = "true".into();
