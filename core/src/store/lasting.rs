@@ -10,7 +10,7 @@ use crate::key::Key;
 use crate::limit::{ColdStartMode, Quota};
 use crate::time::Now;
 
-/// What the node's file lacks of one shard.
+/// The changes of one shard's lasting counters that the node has not saved yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lasting {
     /// By cell; empty in a shard that has only short windows.

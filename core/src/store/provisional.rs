@@ -21,9 +21,9 @@ const FEW_DIVISOR: usize = 64;
 /// Which of a shard's counters are provisional.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Provisional {
-    /// By cell; empty in a shard that always had room.
+    /// Whether each cell is provisional; empty in a shard that always had room.
     cells: Vec<bool>,
-    /// Their number, by [`ShareId`].
+    /// The number of provisional counters of each limit, by [`ShareId`].
     by_share: Vec<usize>,
     keys: usize,
     bytes: usize,

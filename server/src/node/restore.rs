@@ -97,7 +97,10 @@ fn forget_restore(dir: &Path) -> anyhow::Result<()> {
 /// data, it returns a warning.
 fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String>> {
     let is_member = config.cluster.is_some();
-    let root = dir.parent().filter(|_| is_member || dir.ends_with(SINGLE_NODE_DIR)).unwrap_or(dir);
+    let root = match dir.parent() {
+        Some(parent) if is_member || dir.ends_with(SINGLE_NODE_DIR) => parent,
+        _ => dir,
+    };
     let has_run = dir.join("groups").exists() || dir.join("previous").exists();
     if let Some(name) = owner(root).filter(|name| is_member && !has_run && name != SINGLE_NODE_NAME)
     {

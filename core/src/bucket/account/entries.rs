@@ -22,7 +22,7 @@ const THRESHOLD: u64 = 2;
 pub struct Entry {
     /// When it happened.
     pub at: Wall,
-    /// What happened.
+    /// The kind of the entry.
     pub kind: EntryKind,
     /// The window, with the hits of this entry.
     pub window: WindowTotal,

@@ -15,7 +15,7 @@ use crate::error::{ApiError, ApiResult};
 pub(super) enum Period {
     /// The whole history of each counter.
     All,
-    /// What is left of it.
+    /// The totals that each counter still keeps.
     Kept,
     /// A year, month or day.
     Days(Range<Day>),

@@ -33,7 +33,7 @@ pub struct CallerNames {
 }
 
 impl CallerNames {
-    /// Those of all providers that can have a prefix.
+    /// The names of the users and clients of every provider that can have a prefix.
     pub(super) fn all(config: &Authorization) -> Vec<Self> {
         let mut all = Vec::new();
         for provider in &config.providers {

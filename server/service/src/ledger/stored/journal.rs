@@ -50,7 +50,7 @@ pub(in crate::ledger) struct Journal {
     tails: Mutex<TailWatch>,
 }
 
-/// What a record may leave out.
+/// The conditions under which a journal record may omit the unchanged parts of its counter.
 #[derive(Clone, Copy)]
 struct Partial {
     /// Whether it may build on the file before: a power loss can cut that file's unsynced tail, and

@@ -32,9 +32,10 @@ impl Writer {
     }
 
     pub(super) fn write_buffer(&mut self) -> io::Result<()> {
-        let Some(mut file) = self.file.as_deref().filter(|_| !self.buffer.is_empty()) else {
+        if self.buffer.is_empty() {
             return Ok(());
-        };
+        }
+        let Some(mut file) = self.file.as_deref() else { return Ok(()) };
         file.write_all(&self.buffer)?;
         let mut written = self.end.current.written;
         written.extend(&self.buffer);
