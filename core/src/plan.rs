@@ -175,6 +175,12 @@ impl<'a> Plan<'a> {
         }
     }
 
+    /// Makes the request spend nothing and be denied, as every item without an operation is.
+    pub fn deny_all(&mut self) {
+        self.operations.clear();
+        self.items.fill(Item::Counted(0..0));
+    }
+
     /// Plans each descriptor against its inline limit; one without a limit is denied.
     fn inline(set: &LimitSet, request: &Request<'a>) -> Self {
         let mut plan = Self::default();

@@ -28,9 +28,6 @@ tollgate_runtime::declare_events! {
         /// The node has opened its data directory. `mark` is the file that stops an empty start if
         /// that directory goes missing, or says why there is none.
         pub(crate) DATA_DIR_OPENED = INFO "data_dir_opened" [folder, mark],
-        /// A node without a configuration file has no home directory, so its counters are in memory
-        /// alone. Action: Set `STATE_DIRECTORY`, `XDG_STATE_HOME` or `HOME`.
-        pub(crate) COUNTERS_NOT_KEPT = WARN "counters_not_kept" [],
         /// The data directory's volume has fewer bytes available than a compaction may need.
         /// Action: Enlarge the volume.
         pub(crate) DISK_SPACE_LOW = WARN "disk_space_low" [folder, available, needed],

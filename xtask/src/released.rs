@@ -41,6 +41,9 @@ pub(crate) fn run_ci(workspace: &Workspace, suites: &programs::Program) -> Resul
     // One after the other: a compiler beside them would take the time that a cluster under load
     // needs, and the recorded clusters share their ports.
     tests.args([TESTS, "--ignored", "--test-threads=1"]).env(VARIABLE, versions);
+    // The releases' scripts pass their environment on, and would leave marks in the user's home.
+    let marks = tempfile::tempdir()?;
+    tests.env("TOLLGATE_MARK_DIR", marks.path());
     process::run(&mut tests).context("a promise to users of an earlier version is broken")?;
     Ok(None)
 }

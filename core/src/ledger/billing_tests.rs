@@ -5,9 +5,11 @@ use proptest::prelude::*;
 
 use super::fixtures::*;
 use crate::bill::{BillId, BillKind, BillTag, TABLE_WEIGHT_MAX};
-use crate::command::{Atomicity, Call, ChargeOp, Combiner, Command, CommandError, Reply};
+use crate::command::{
+    Atomicity, Call, ChargeOp, Combiner, Command, CommandError, GroupBounds, Reply,
+};
 use crate::limit::{Quota, Storage, Unit};
-use crate::replica::fixtures::restore;
+use crate::replica::fixtures::{BOUNDS, restore};
 use crate::reservation::LAPSED_TERM;
 
 fn billed(limit: u64) -> ChargeOp {
@@ -33,6 +35,9 @@ proptest! {
     #[test]
     fn only_allowed_requests_without_a_void_are_billed(steps in vec((0..8_u64, 0..4), 0..40)) {
         let (mut ledger, op) = (Ledger::new(), billed(3));
+        // Every step can leave an admission open.
+        let bounds = GroupBounds { reservations_max: steps.len(), ..BOUNDS };
+        ledger.run(Command::Resize { bounds, evicts_exhausted: false, weights: Default::default() });
         let charged_at = ledger.wait(SECOND).replica.latest();
         let (mut is_billed, mut is_void) = ([false; 8], [false; 8]);
         for (number, action) in steps {

@@ -47,8 +47,8 @@ impl Excess {
 pub enum Overdraft {
     /// None, because callers send their costs before the work.
     Off,
-    /// Commits, and the `hits_addend` of rate-limit calls once the limit has had a call of zero hits.
-    Costs,
+    /// Commits, whose work is always done. Nothing is known about rate-limit calls.
+    Commits,
     /// Commits, and the hits of every rate-limit call.
     All,
 }
@@ -58,7 +58,7 @@ impl From<Option<bool>> for Overdraft {
     fn from(setting: Option<bool>) -> Self {
         match setting {
             Some(false) => Self::Off,
-            None => Self::Costs,
+            None => Self::Commits,
             Some(true) => Self::All,
         }
     }

@@ -119,7 +119,7 @@ impl Shard {
     }
 
     /// The limit that has the most provisional counters, if there are any.
-    pub(super) fn most_provisional(&self) -> Option<ShareId> {
+    fn most_provisional(&self) -> Option<ShareId> {
         if self.provisional.keys == 0 {
             return None;
         }

@@ -40,6 +40,9 @@ impl Shard {
 
     /// Evicts the least used buckets of the largest limits until the shard fits `bounds`.
     pub(crate) fn trim(&mut self, bounds: ShardBounds, evicts_exhausted: bool, now: Now) {
+        if self.exceeded(bounds).is_none() {
+            return;
+        }
         self.trim_provisional(bounds, now);
         if self.exceeded(bounds).is_none() {
             return;
@@ -62,24 +65,24 @@ impl Shard {
         }
     }
 
-    /// Evicts what a flood can spare, which absorbs the excess of a store that has filled quickly.
+    /// Evicts what floods can spare, which absorbs the excess of a store that has filled quickly.
     fn trim_provisional(&mut self, bounds: ShardBounds, now: Now) {
-        let Some(flooding) = self.most_provisional() else { return };
         let mut victims = Vec::new();
         for at in 0..self.cell_count() {
             if let Some(slot) = self.slots.at(at)
-                && slot.domain == flooding
                 && self.provisional.contains(at)
             {
-                victims.push((slot.fill, at));
+                victims.push((slot.fill, at, slot.domain));
             }
         }
         victims.sort_unstable();
-        for (_, at) in victims {
-            if self.exceeded(bounds).is_none() || !self.can_spare_provisional(flooding) {
+        for (_, at, share) in victims {
+            if self.exceeded(bounds).is_none() {
                 return;
             }
-            self.evict(at, now);
+            if self.can_spare_provisional(share) {
+                self.evict(at, now);
+            }
         }
     }
 

@@ -18,12 +18,12 @@ tollgate_runtime::declare_events! {
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
         /// A proxy's call could not be decided, so its request was denied: the call is oversized or
-        /// unreadable, its token is refused, it names an unknown limit, or a memory bound is
-        /// reached. Action: See `error`.
+        /// unreadable, its token is refused, it names an unknown limit, it has zero hits for a
+        /// limit without `overdraft`, or a memory bound is reached. Action: See `error`.
         pub(crate) CALL_DENIED = WARN "call_denied" [api, reason, error, number],
         /// A rate-limit call with a `hits_addend` was denied, and the limit did not record those hits.
         /// That is right for a cost that is sent before the request runs. Action: If Envoy sends it
-        /// with `apply_on_stream_done`, let the request's own call send `hits_addend: 0`, or set
+        /// with `apply_on_stream_done`, let the request's own call send `hits_addend: 0`, and set
         /// `overdraft: true` on the limit. `overdraft: false` ends this warning.
         pub(crate) CHARGE_DROPPED = WARN "charge_dropped" [limit, hits, number],
         /// A cost from the response failed or was negative, so its request was charged the

@@ -40,16 +40,16 @@ pub(super) fn settle(file: &Config, member: Option<&str>, role: Role) -> anyhow:
     let default = dirs.default_dir(file);
     let key = if file.cluster.is_some() { "cluster.data_dir" } else { "node.data_dir" };
     if file.needs_default_dir() {
-        match &default {
-            Some(default) => {
-                require_volume(&default.root, key)?;
-                claim(default, key)?;
-                config.store_by_default_in(&default.root);
-            }
-            None if file.cluster.is_some() => bail!("{NO_HOME}"),
-            // Such a node has no store for records, so it acknowledges none.
-            None => {}
-        }
+        let Some(default) = &default else {
+            bail!(
+                "there is no default data directory, because none of `STATE_DIRECTORY`, \
+                 `XDG_STATE_HOME` and `HOME` is set; set `TOLLGATE_DATA_DIR` to a directory, or to \
+                 `off` to keep nothing"
+            );
+        };
+        require_volume(&default.root, key)?;
+        claim(default, key)?;
+        config.store_by_default_in(&default.root);
     } else if let Some(root) = file.data_root() {
         require_volume(root, key)?;
     }
@@ -65,10 +65,6 @@ pub(super) fn settle(file: &Config, member: Option<&str>, role: Role) -> anyhow:
     }
     Ok(config)
 }
-
-/// Why a node that variables configure has no default directory.
-pub(super) const NO_HOME: &str = "there is no default data directory, because none of \
-    `STATE_DIRECTORY`, `XDG_STATE_HOME` and `HOME` is set; set one of them";
 
 /// Notes that the directory has data now. A host without a place for the mark can still serve.
 pub(super) fn leave_mark(config: &Config, role: Role, name: &str) {

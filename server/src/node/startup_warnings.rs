@@ -5,7 +5,7 @@ use tollgate_config::{Config, Remedy, environment};
 use tollgate_listen::tls::DefaultCas;
 use tollgate_reload::{Origin, Role};
 
-use super::{Greeting, data_dir};
+use super::Greeting;
 use crate::events::{self, log};
 
 /// Logs the warnings of this process and returns them. The demo warns only about the admin
@@ -29,7 +29,6 @@ pub(super) fn log(
     if role == Role::Node && matches!(greeting, Greeting::Quiet) {
         let is_by_file = origin.may_authorize();
         warnings.extend(if is_by_file { log_overridden(config) } else { log_ignored() });
-        warnings.extend(log_lost_counters(config));
         if !is_by_file {
             warnings.extend(log_open_listeners(config, Remedy::Environment));
         }
@@ -58,16 +57,6 @@ fn log_node_listeners(config: &Config) -> Vec<String> {
         warnings.push(tollgate_config::SERVES_NOBODY.to_owned());
     }
     warnings
-}
-
-/// Warns if the node has no data directory although its configuration does not turn that off.
-fn log_lost_counters(config: &Config) -> Option<String> {
-    if !config.needs_default_dir() {
-        return None;
-    }
-    let warning = format!("a restart resets all counters: {}", data_dir::NO_HOME);
-    log!(events::COUNTERS_NOT_KEPT, "{warning}");
-    Some(warning)
 }
 
 /// Warns of variables that do nothing here.

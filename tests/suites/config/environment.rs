@@ -86,7 +86,7 @@ struct Node {
 /// A process with these variables, which may end at once.
 fn spawn(dir: &Path, arguments: &[&str], variables: &[(&str, &str)]) -> anyhow::Result<Process> {
     let mut command = binary::command()?;
-    command.env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock"));
+    command.env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock")).env("HOME", dir);
     command
         .env("LOG_FORMAT", "json")
         .env("TOLLGATE_DRAIN_NOTICE", "0s")

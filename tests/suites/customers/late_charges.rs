@@ -17,7 +17,8 @@ const RULES: &str = "domain: llm
 descriptors: [{key: user, rate_limit: {unit: month, requests_per_unit: 1000}}]";
 
 const BUDGETS: &str = "limits:
-  kept: {by: [client], limit: 1000, window: year, metered: true}
+  unset: {by: [client], limit: 1000, window: year, metered: true}
+  kept: {by: [client], limit: 1000, window: year, metered: true, overdraft: true}
   strict: {by: [client], limit: 1000, window: year, metered: true, overdraft: false}";
 
 /// The number of five requests that pass, if each is charged `cost` afterwards.
@@ -78,23 +79,31 @@ descriptors:
 }
 
 #[tokio::test]
-async fn late_costs_are_billed_by_default() -> anyhow::Result<()> {
+async fn nothing_is_served_whose_cost_would_be_dropped() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
-    for (limit, client, cost, expected) in
-        [("kept", "a", 600, 2), ("kept", "b", 500, 2), ("strict", "a", 600, 5)]
-    {
+    for (limit, client, cost, expected) in [
+        ("unset", "a", 600, 0),
+        ("kept", "a", 600, 2),
+        ("kept", "b", 500, 2),
+        ("strict", "a", 600, 5),
+    ] {
         let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": client}]);
         ensure!(served(node.http_addr(), "tollgate", entries, cost).await? == expected, "{limit}");
     }
     ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1200 + 1000 + 600);
+    let denial = &node.wait_events("call_denied", 1).await?[0];
+    let error = denial["error"].to_string();
+    ensure!(error.contains("unset") && error.contains("`overdraft: true`"), "{denial}");
     Ok(())
 }
 
 #[tokio::test]
 async fn denied_cost_before_the_work_is_free() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
-    let entries = json!([{"key": "limit", "value": "kept"}, {"key": "client", "value": "a"}]);
-    for (hits, status) in [(None, 200), (Some(600), 200), (Some(600), 429), (Some(399), 200)] {
+    let entries = json!([{"key": "limit", "value": "unset"}, {"key": "client", "value": "a"}]);
+    // A call of zero hits changes nothing for the calls after it.
+    let calls = [(None, 200), (Some(0), 429), (Some(600), 200), (Some(600), 429), (Some(399), 200)];
+    for (hits, status) in calls {
         let descriptors = json!([{"entries": entries, "hits_addend": hits}]);
         let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
         ensure!(post(node.http_addr(), "/json", &[], body).await?.status == status, "{hits:?}");
@@ -104,33 +113,21 @@ async fn denied_cost_before_the_work_is_free() -> anyhow::Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn denied_hit_beside_a_cost_is_free() -> anyhow::Result<()> {
-    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
-    let of =
-        |client| json!([{"key": "limit", "value": "kept"}, {"key": "client", "value": client}]);
-    ensure!(served(node.http_addr(), "tollgate", of("a"), 1000).await? == 1);
-    let descriptors = json!([{"entries": of("a"), "hits_addend": 0}, {"entries": of("b")}]);
-    let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
-    ensure!(post(node.http_addr(), "/json", &[], body).await?.status == 429);
-    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1000);
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rules_of_any_kind_run_out() -> anyhow::Result<()> {
+async fn rules_of_any_kind_run_out_or_deny() -> anyhow::Result<()> {
     let rules = "domain: llm
 descriptors:
+  - {key: plain, rate_limit: {unit: year, requests_per_unit: 1000}}
   - {key: leased, rate_limit: {unit: year, requests_per_unit: 1000, mode: leased}}
   - {key: bucket, rate_limit: {unit: year, requests_per_unit: 1000, algorithm: token_bucket}}
-  - {key: sliding, rate_limit: {unit: year, requests_per_unit: 1000, algorithm: sliding_window}}";
+  - key: sliding
+    rate_limit: {unit: year, requests_per_unit: 1000, algorithm: sliding_window, overdraft: true}";
     let cluster = Cluster::start_with("", rules, "").await?;
     wait_level(&cluster, NEW).await?;
     let http = cluster.nodes()[0].addresses().http;
-    for key in ["leased", "bucket", "sliding"] {
+    for (key, expected) in [("plain", 2), ("leased", 0), ("bucket", 0), ("sliding", 2)] {
         let count = served(http, "llm", json!([{"key": key, "value": "a"}]), 600).await?;
-        // A slice can deny early.
-        ensure!(count == 2 || count == 1 && key == "leased", "{key}: {count}");
+        ensure!(count == expected, "{key}: {count}");
     }
     Ok(())
 }
@@ -140,7 +137,13 @@ async fn suspension_keeps_a_late_charge() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
     node.run_json(&words("clients create a"))?;
     node.run_json(&words("clients suspend a"))?;
-    let calls = [("kept", Some(0)), ("kept", Some(600)), ("kept", None), ("strict", Some(70))];
+    let calls = [
+        ("kept", Some(0)),
+        ("kept", Some(600)),
+        ("kept", None),
+        ("unset", Some(50)),
+        ("strict", Some(70)),
+    ];
     for (limit, hits) in calls {
         let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]);
         let body = json!({"domain": "tollgate", "descriptors": [{"entries": entries, "hits_addend": hits}]});

@@ -12,8 +12,9 @@ use crate::cluster::LIMITS;
 use crate::cluster::feature_levels::{NEW, wait_level};
 
 const SECTIONS: &str = "limits:
-  bucket: {by: [user], rate: 100/365d}
-  sliding: {by: [user], limit: 100, window: 365d, algorithm: sliding_window}
+  unset: {by: [user], rate: 100/365d}
+  bucket: {by: [user], rate: 100/365d, overdraft: true}
+  sliding: {by: [user], limit: 100, window: 365d, algorithm: sliding_window, overdraft: true}
   fixed: {by: [user], limit: 100, window: 365d, overdraft: true}
   strict: {by: [user], rate: 100/365d, overdraft: false}
 ";
@@ -23,9 +24,13 @@ async fn call(node: SocketAddr, path: &str, body: Value) -> anyhow::Result<Value
 }
 
 async fn check_debt(node: SocketAddr) -> anyhow::Result<()> {
-    for (name, passes, charged) in
-        [("bucket", 2, 500), ("sliding", 2, 500), ("fixed", 2, 500), ("strict", 5, 100)]
-    {
+    for (name, passes, charged) in [
+        ("unset", 0, 500),
+        ("bucket", 2, 500),
+        ("sliding", 2, 500),
+        ("fixed", 2, 500),
+        ("strict", 5, 100),
+    ] {
         // Envoy's calls with `apply_on_stream_done`.
         let charge = |hits: u64| {
             let entries = json!([{"key": "limit", "value": name}, {"key": "user", "value": "ann"}]);

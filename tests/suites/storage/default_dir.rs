@@ -204,6 +204,20 @@ async fn node_of_variables_keeps_its_counters() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn node_of_variables_needs_a_place_for_its_counters() -> anyhow::Result<()> {
+    let host = Host::new()?;
+    fs::create_dir_all(host.path("runtime/config"))?;
+    let mut command = host.command()?;
+    command.arg("serve").env("RUNTIME_ROOT", host.path("runtime")).env_remove("HOME");
+    for prefix in ["", "GRPC_", "DEBUG_"] {
+        command.env(format!("{prefix}HOST"), "127.0.0.1").env(format!("{prefix}PORT"), "0");
+    }
+    let message = refusal(&mut Process::start("tollgate", &mut command)?).await?;
+    ensure!(message.contains("`TOLLGATE_DATA_DIR`"), "{message}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn cluster_keeps_limits_and_bans_by_default() -> anyhow::Result<()> {
     let site = Site::new(Some("os"))?.with_home();
     site.edit("  data_dir: data\n", "")?;

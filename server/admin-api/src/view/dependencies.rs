@@ -31,7 +31,7 @@ pub struct RunningWindows {
     pub tier: Option<String>,
     /// Whether the callers have their own quotas, which replace the one in `terms`.
     pub has_own_quota: bool,
-    /// What the active configuration gives them.
+    /// The terms that the active configuration gives these counters.
     pub terms: RunningTerms,
     /// The number of counters.
     pub count: usize,

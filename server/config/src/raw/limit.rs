@@ -105,11 +105,12 @@ pub(crate) struct RawLimit {
     #[cfg_attr(test, schemars(with = "u32", range(min = 0, max = u32::MAX)))]
     pub(crate) concurrent: Option<u32>,
     /// Whether rate-limit calls and commits record hits beyond the limit as debt. Default: for
-    /// commits and late costs.
+    /// commits.
     ///
-    /// A `hits_addend` counts as a late cost once the limit has had a rate-limit call of zero hits.
-    /// `true` records the hits of every denied call, and `false` none. A route's own settlement, and
-    /// a commit on a metered limit, always record debt. See `docs/concepts/limits.md#debt`.
+    /// `true` records the hits of every denied rate-limit call, and `false` none. Without the
+    /// setting, a rate-limit call of zero hits is denied, because a late cost may follow it. A
+    /// route's own settlement, and a commit on a metered limit, always record debt. See
+    /// `docs/concepts/limits.md#debt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub(crate) overdraft: Option<bool>,

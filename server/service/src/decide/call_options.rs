@@ -6,7 +6,7 @@ use std::time::Duration;
 use tollgate_core::bill::BillTag;
 use tollgate_core::command::{DecisionTag, Idempotency};
 use tollgate_core::descriptor::Request;
-use tollgate_core::plan::{Item, Plan};
+use tollgate_core::plan::Plan;
 use tollgate_core::time::Monotonic;
 
 use super::late_costs::names_cost;
@@ -74,9 +74,8 @@ impl CallOptions {
         let mut plan = decider.plan(active, request, record_use);
         plan.ignores_quota_mode = self.is_route || self.needs_all;
         if self.overflowing != 0 && !plan.pair(self.overflowing) {
-            // An agent's file defines the limits otherwise. An item without a charge is denied.
-            plan.operations.clear();
-            plan.items.fill(Item::Counted(0..0));
+            // An agent's file defines the limits otherwise.
+            plan.deny_all();
         }
         if !self.is_route && has_unknown_limit(request, &plan) {
             decider.deny_unknown_limit(active, request, self.source.as_ref(), &mut plan);
@@ -85,7 +84,7 @@ impl CallOptions {
             self.add_tier(active, &mut plan);
         }
         if self.may_overdraw && (active.keeps_late_charges || names_cost(request)) {
-            decider.keep_late_costs(active, request, &mut plan);
+            decider.keep_late_costs(active, request, self.source.as_ref(), &mut plan);
         }
         // In shadow mode nothing may slow a request.
         if !self.wait_max.is_zero() && !active.responses.modes.shadow {

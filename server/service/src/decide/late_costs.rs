@@ -4,37 +4,17 @@
 //! denial dropped that cost, the budget would keep its rest, and never run out. But a cost that is
 //! sent before its request must be free if it is denied.
 //!
-//! Only the calls around it tell the two apart: a proxy that reports costs afterwards asks for each
-//! request with zero hits, and one that knows them beforehand never does.
+//! The protocol does not tell the two apart, so the limit's `overdraft` must. A proxy that reports
+//! costs afterwards asks for each request with zero hits. A limit without the setting denies that
+//! call, so that nothing is served whose cost it would drop.
 
-use std::collections::BTreeSet;
-
-use parking_lot::RwLock;
 use tollgate_core::descriptor::{Charge, Request};
-use tollgate_core::key::DomainTag;
-use tollgate_core::limit::{Algorithm, Mode, Overdraft};
-use tollgate_core::plan::{Item, Operation, Plan};
+use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft};
+use tollgate_core::plan::{Operation, Plan};
 
-use super::Decider;
+use super::{CallSource, Decider};
+use crate::codes;
 use crate::snapshot::{ActiveConfig, RecordUse};
-
-/// The configured limits that have had a rate-limit call of zero hits. A reload keeps them.
-#[derive(Debug, Default)]
-pub(super) struct ChargedAfterwards(RwLock<BTreeSet<DomainTag>>);
-
-impl ChargedAfterwards {
-    /// Notes a call of zero hits, and returns whether the operation's limit has had one.
-    fn learn(&self, operation: &Operation<'_>) -> bool {
-        if self.0.read().contains(&operation.domain) {
-            return true;
-        }
-        if operation.charge != Charge::Hits(0) {
-            return false;
-        }
-        self.0.write().insert(operation.domain);
-        true
-    }
-}
 
 /// Whether a rate-limit call sets `hits_addend`. Nothing else marks a charge that Envoy sends after
 /// the response.
@@ -50,13 +30,23 @@ impl Decider {
         &self,
         active: &'a ActiveConfig,
         request: &Request<'a>,
+        source: Option<&CallSource>,
         plan: &mut Plan<'a>,
     ) {
-        allow_overdraft(request, plan, &self.charged_afterwards);
+        // An agent leaves this to its node, whose file may have the setting already.
+        if self.nodes().is_none()
+            && !active.responses.modes.shadow
+            && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
+        {
+            self.log_missing_overdraft(limit, source);
+            plan.deny_all();
+            return;
+        }
+        allow_overdraft(plan);
         if names_cost(request) && plan.operations.iter().any(ActiveConfig::is_barred) {
             // Its request may have run before the suspension or the block.
             let mut own = self.plan(active, request, RecordUse::Quotas);
-            allow_overdraft(request, &mut own, &self.charged_afterwards);
+            allow_overdraft(&mut own);
             for (at, operation) in own.operations.into_iter().enumerate() {
                 let is_barred = plan.operations.get(at).is_some_and(ActiveConfig::is_barred);
                 if is_barred && operation.quota.records_debt() {
@@ -65,50 +55,50 @@ impl Decider {
             }
         }
     }
+
+    #[cold]
+    fn log_missing_overdraft(&self, limit: &Limit, source: Option<&CallSource>) {
+        let Some(source) = source else { return };
+        let mode = if limit.mode == Mode::Exact { "" } else { " and `mode: exact`" };
+        let mistake = format!(
+            "limit `{}` got `hits_addend: 0`, and does not say what a denied cost is; write \
+             `overdraft: true`{mode} if costs follow their requests, as with \
+             `apply_on_stream_done`, or `overdraft: false` if they precede them",
+            limit.path
+        );
+        self.log_refusal(source.api, codes::NEEDS_OVERDRAFT, &mistake);
+    }
 }
 
-fn allow_overdraft(request: &Request<'_>, plan: &mut Plan<'_>, late: &ChargedAfterwards) {
-    let is_atomic = plan.is_atomic();
-    for (item, descriptor) in plan.items.iter().zip(request.descriptors) {
-        let Item::Counted(range) = item else { continue };
-        let is_cost = request.hits_addend > 1 || descriptor.charge.is_some();
-        for operation in plan.operations.get_mut(range.clone()).unwrap_or_default() {
-            let overdraws = match operation.limit.map(|limit| limit.overdraft) {
-                Some(Overdraft::All) => true,
-                Some(Overdraft::Costs) => {
-                    is_cost && late.learn(operation) && needs_overdraft(operation, is_atomic)
-                }
-                Some(Overdraft::Off) | None => false,
-            };
-            let is_month = operation.quota.counts_refused_by_debt();
-            if overdraws {
-                operation.quota = operation.quota.with_overdraft();
-                // No cached denial may answer for a real debt.
-                operation.quota.counts_refused &= !is_month;
-            } else if is_month && !operation.is_named() && has_hits(operation) {
-                // A rule's calendar month counts denied hits, as in envoyproxy/ratelimit.
-                operation.quota = operation.quota.with_overdraft();
-            }
+/// The operation's limit, if it is asked with zero hits, and would drop the cost that follows
+/// without being told to.
+fn limit_that_needs_overdraft<'a>(operation: &Operation<'a>) -> Option<&'a Limit> {
+    let limit = operation.limit?;
+    let quota = &operation.quota;
+    if operation.charge != Charge::Hits(0) || limit.overdraft != Overdraft::Commits {
+        return None;
+    }
+    if limit.shadow || quota.is_unlimited() || quota.is_concurrent() {
+        return None;
+    }
+    // A rule that envoyproxy/ratelimit could have treats denied hits as that program does.
+    let is_plain_rule = !operation.is_named()
+        && quota.algorithm == Algorithm::FixedWindow
+        && (limit.mode == Mode::Exact || quota.counts_refused_by_debt());
+    if is_plain_rule { None } else { Some(limit) }
+}
+
+fn allow_overdraft(plan: &mut Plan<'_>) {
+    for operation in &mut plan.operations {
+        let is_month = operation.quota.counts_refused_by_debt();
+        let has_hits = matches!(operation.charge, Charge::Hits(1..));
+        if operation.limit.is_some_and(|limit| limit.overdraft == Overdraft::All) {
+            operation.quota = operation.quota.with_overdraft();
+            // No cached denial may answer for a real debt.
+            operation.quota.counts_refused &= !is_month;
+        } else if is_month && !operation.is_named() && has_hits {
+            // A rule's calendar month counts denied hits, as in envoyproxy/ratelimit.
+            operation.quota = operation.quota.with_overdraft();
         }
     }
-}
-
-/// Whether the limit could lose a denied cost without an overdraft.
-fn needs_overdraft(operation: &Operation<'_>, is_atomic: bool) -> bool {
-    let quota = &operation.quota;
-    // Refused hits would close a leased window to the holders of its slices, so it drops them.
-    let counts_refused = quota.counts_refused
-        && quota.algorithm == Algorithm::FixedWindow
-        && !quota.is_durable()
-        && !is_atomic
-        && operation.limit.is_some_and(|limit| limit.mode == Mode::Exact);
-    if counts_refused || quota.is_concurrent() {
-        return false;
-    }
-    // An overdraft denies a call without hits at exactly the limit, and envoyproxy/ratelimit does not.
-    has_hits(operation) || operation.is_named() && operation.charge == Charge::Hits(0)
-}
-
-const fn has_hits(operation: &Operation<'_>) -> bool {
-    matches!(operation.charge, Charge::Hits(1..))
 }

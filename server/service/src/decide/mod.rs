@@ -83,7 +83,6 @@ pub struct Decider {
     backlog: Arc<Backlog>,
     slot_queue: SlotQueue,
     refusals: RefusalLog,
-    charged_afterwards: late_costs::ChargedAfterwards,
 }
 
 impl Decider {
@@ -145,7 +144,6 @@ impl Decider {
             called_nodes,
             backlog: Arc::default(),
             refusals: RefusalLog::default(),
-            charged_afterwards: late_costs::ChargedAfterwards::default(),
             agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),

@@ -76,7 +76,7 @@ impl Reporter {
                     number,
                     "a denied rate-limit call's cost was not recorded, which is right if it was \
                      sent up front; if Envoy sends it after the response, let the request's own call \
-                     send `hits_addend: 0`, or set `overdraft: true` on the limit"
+                     send `hits_addend: 0`, and set `overdraft: true` on the limit"
                 );
             }
         }

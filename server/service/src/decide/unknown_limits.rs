@@ -43,9 +43,7 @@ impl Decider {
         if let Some(source) = source {
             self.log_refusal(source.api, codes::UNKNOWN_LIMIT, &mistake);
         }
-        // An item without a charge is denied.
-        plan.operations.clear();
-        plan.items.fill(Item::Counted(0..0));
+        plan.deny_all();
     }
 }
 
