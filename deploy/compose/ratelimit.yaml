@@ -18,6 +18,7 @@ x-variables: &variables
   TOLLGATE_DATA_DIR: /var/lib/tollgate
 
 x-limits: &limits ../examples/envoy/limits:/data/ratelimit/config:ro
+x-marks: &marks marks:/var/lib/tollgate-marks
 
 x-replica: &replica
   image: tollgate:0.2.0
@@ -38,17 +39,22 @@ services:
     # Only this service builds the image, because concurrent builds of one tag conflict.
     build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {DIST_OPTIONS: --fast}}
     environment: {<<: *variables, TOLLGATE_NODE: a}
-    volumes: [*limits, "a:/var/lib/tollgate"]
+    volumes: [*limits, "data-a:/var/lib/tollgate", *marks]
   ratelimit-b:
     <<: *replica
     environment: {<<: *variables, TOLLGATE_NODE: b}
-    volumes: [*limits, "b:/var/lib/tollgate"]
+    volumes: [*limits, "data-b:/var/lib/tollgate", *marks]
   ratelimit-c:
     <<: *replica
     environment: {<<: *variables, TOLLGATE_NODE: c}
-    volumes: [*limits, "c:/var/lib/tollgate"]
+    volumes: [*limits, "data-c:/var/lib/tollgate", *marks]
 
-volumes: {a: {}, b: {}, c: {}}
+volumes:
+  data-a:
+  data-b:
+  data-c:
+  # Keeps the replicas from starting empty if the other volumes are lost.
+  marks:
 
 secrets:
   cluster.secret: {file: ./cluster.secret}
