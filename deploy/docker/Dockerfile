@@ -5,7 +5,8 @@
 #   docker run --rm --read-only --tmpfs /run/tollgate:uid=65532,mode=0700 -p 127.0.0.1:8000:8000 -p 127.0.0.1:8080:8080 -p 127.0.0.1:6070:6070 tollgate
 #
 # The container's arguments are passed to `tollgate`. Without arguments, it runs the demo. `serve`
-# needs a volume for its data, such as `-v tollgate:/var/lib/tollgate`.
+# needs a named volume for its data. With a second one for the mark, it refuses to start empty if
+# the first is lost: `-v tollgate:/var/lib/tollgate -v tollgate-marks:/var/lib/tollgate-marks`.
 #
 # In place of envoyproxy/ratelimit, mount a volume at /var/lib/tollgate, and add the variables that
 # replace Redis: TOLLGATE_DATA_DIR, and TOLLGATE_MEMBERS or TOLLGATE_SINGLE_REPLICA. See
