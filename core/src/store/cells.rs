@@ -1,5 +1,6 @@
 //! Fills and frees a shard's cells, together with all that it keeps beside them.
 
+use super::provisional::Rank;
 use super::shard::{OVERHEAD_BYTES, Shard};
 use super::slots::Slot;
 use super::text_arena::{self, TextArena};
@@ -7,14 +8,12 @@ use crate::limit::AppliedQuota;
 
 impl Shard {
     /// Stores the slot of a new key in the next free cell or a new one, and returns that cell.
-    pub(super) fn put(&mut self, slot: Slot, quota: AppliedQuota, is_provisional: bool) -> u16 {
+    pub(super) fn put(&mut self, slot: Slot, quota: AppliedQuota, rank: Rank) -> u16 {
         let share = slot.domain;
         let bytes = self.cost(&slot);
         let at = self.place(slot, quota);
         self.resize(at, share, 0, bytes);
-        if is_provisional {
-            self.provisional.insert(at, share, bytes);
-        }
+        self.provisional.insert(at, rank, share, bytes);
         at
     }
 

@@ -124,21 +124,24 @@ impl Shard {
     /// Picks the slot to evict for the scarce resource.
     fn victim(&mut self, demand: &Demand<'_>, scarce: Resource, now: Now) -> Option<u16> {
         if let Some(pool) = self.pool_when_crowded(demand, scarce)
-            && let Some(victim) = self.least_used(&pool, demand, now)
+            && let Some(victim) = self.victim_in(&pool, demand, now)
         {
             return Some(victim);
         }
-        if let Some(victim) = self.least_used(&self.largest_pool(demand, scarce), demand, now) {
+        if let Some(victim) = self.victim_in(&self.largest_pool(demand, scarce), demand, now) {
             return Some(victim);
         }
         if !demand.may_be_provisional || !self.has_provisional_room() {
             return None;
         }
         let pool = VictimPool::Established(self.largest_share(scarce)?);
-        self.least_used(&pool, demand, now)
+        self.victim_in(&pool, demand, now)
     }
 
-    fn least_used(&mut self, pool: &VictimPool, demand: &Demand<'_>, now: Now) -> Option<u16> {
+    fn victim_in(&mut self, pool: &VictimPool, demand: &Demand<'_>, now: Now) -> Option<u16> {
+        if let VictimPool::Established(share) = pool {
+            return self.latest_established(*share, demand, now);
+        }
         let is_provisional = matches!(pool, VictimPool::Provisional(_));
         let compared_min = if is_provisional { COMPARED_MIN } else { 1 };
         let mut best: Option<(u8, u16)> = None;
@@ -157,8 +160,7 @@ impl Shard {
             else {
                 continue;
             };
-            // Evicting either loses nothing.
-            if slot.origin == SlotOrigin::AssumedSpent || slot.is_expired(&self.cold_start, now) {
+            if self.is_worthless(slot, now) {
                 return Some(at);
             }
             if !self.is_candidate(at, slot, pool) {
@@ -178,6 +180,11 @@ impl Shard {
             }
         }
         best.map(|(_, at)| at)
+    }
+
+    /// Whether evicting the slot loses nothing.
+    pub(super) fn is_worthless(&self, slot: &Slot, now: Now) -> bool {
+        slot.origin == SlotOrigin::AssumedSpent || slot.is_expired(&self.cold_start, now)
     }
 
     /// The weighted usage of the demand's limit, once the demand is met.

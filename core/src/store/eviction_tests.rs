@@ -149,6 +149,21 @@ fn flood_refills_no_earlier_counter() {
 }
 
 #[test]
+fn flooded_limit_gives_up_its_latest_counters() {
+    let mut shard = Shard::new(ShardBounds { keys_max: 4_000, ..UNBOUNDED });
+    // The first 1,000 are the callers', and the flood spends its quotas as they do.
+    for counter in 0..9_000 {
+        hit(&mut shard, 1, counter, HITS.into()).unwrap();
+    }
+    for counter in 0..6_000 {
+        hit(&mut shard, 2, counter, 1).unwrap();
+        hit(&mut shard, 1, 9_000 + counter, HITS.into()).unwrap();
+    }
+    assert!(key_count(&shard, 2) >= 1_990);
+    assert!((0..1_000).all(|counter| is_stored(&shard, 1, counter)));
+}
+
+#[test]
 fn busy_newcomers_outlast_a_flood() {
     let mut shard = Shard::new(ShardBounds { keys_max: 2_000, ..UNBOUNDED });
     for counter in 0..20_000 {

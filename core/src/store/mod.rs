@@ -49,6 +49,7 @@ pub use key_range::KeyRange;
 pub use lasting::LastingBatch;
 pub use leases::{LEASE_TOTALS_MAX, LEASES_MAX, LeasedBucket, Leases};
 pub use preview::{Preview, preview};
+pub use provisional::Rank;
 pub use restart::{adopt, merge, replace};
 pub use rollback::Clearings;
 pub use savepoint::Savepoint;

@@ -6,11 +6,15 @@
 //!
 //! - A limit evicts from the limit that has the most provisional counters, which is mostly its own.
 //! - A limit with many of them *floods* the shard. If it is also the largest, it gives up
-//!   established counters to smaller limits, so that it cannot keep those from their share.
+//!   established counters to smaller limits, so that it cannot keep those from their share. Those of
+//!   the highest [`Rank`] go first, which are the flood's own.
 
-use super::eviction::{Demand, VictimPool};
+use std::cmp::Reverse;
+
+use super::eviction::{Demand, SCAN_MAX, VictimPool};
 use super::shard::Shard;
 use super::shares::{Resource, ShareId};
+use crate::time::Now;
 
 /// Provisional counters have this part of a shard's bounds.
 const PROVISIONAL_DIVISOR: usize = 8;
@@ -18,11 +22,20 @@ const PROVISIONAL_DIVISOR: usize = 8;
 /// With less than this part of the keys, a newcomer would be evicted before its next request.
 const FEW_DIVISOR: usize = 64;
 
-/// Which of a shard's counters are provisional.
+/// How late a counter came, which never changes. Eviction begins with the highest rank.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank(pub u8);
+
+impl Rank {
+    /// That of a counter which found no room among the established ones.
+    pub const PROVISIONAL: Self = Self(u8::MAX);
+}
+
+/// The ranks of a shard's counters, and the sums of the provisional ones.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Provisional {
-    /// Whether each cell is provisional; empty in a shard that always had room.
-    cells: Vec<bool>,
+    /// The rank of each cell.
+    cells: Vec<Rank>,
     /// The number of provisional counters of each limit, by [`ShareId`].
     by_share: Vec<usize>,
     keys: usize,
@@ -31,20 +44,27 @@ pub(super) struct Provisional {
 
 impl Provisional {
     #[inline]
-    pub(super) fn contains(&self, cell: u16) -> bool {
-        self.cells.get(usize::from(cell)) == Some(&true)
+    pub(super) fn rank(&self, cell: u16) -> Rank {
+        self.cells.get(usize::from(cell)).copied().unwrap_or_default()
     }
 
-    pub(super) fn insert(&mut self, cell: u16, share: ShareId, bytes: usize) {
-        *entry(&mut self.cells, cell) = true;
-        *entry(&mut self.by_share, share.number()) += 1;
-        self.keys += 1;
-        self.bytes += bytes;
+    #[inline]
+    pub(super) fn contains(&self, cell: u16) -> bool {
+        self.rank(cell) == Rank::PROVISIONAL
+    }
+
+    pub(super) fn insert(&mut self, cell: u16, rank: Rank, share: ShareId, bytes: usize) {
+        *entry(&mut self.cells, cell) = rank;
+        if rank == Rank::PROVISIONAL {
+            *entry(&mut self.by_share, share.number()) += 1;
+            self.keys += 1;
+            self.bytes += bytes;
+        }
     }
 
     pub(super) fn remove(&mut self, cell: u16, share: ShareId, bytes: usize) {
         if self.contains(cell) {
-            *entry(&mut self.cells, cell) = false;
+            *entry(&mut self.cells, cell) = Rank::default();
             *entry(&mut self.by_share, share.number()) -= 1;
             self.keys -= 1;
             self.bytes -= bytes;
@@ -85,8 +105,45 @@ impl Shard {
         self.domains.ids().max_by_key(|id| self.domains.weighted(*id, resource))
     }
 
+    /// The rank of a new counter of this many bytes, which `share` already counts. It grows with the
+    /// counters that its limit has, and the root makes those fit a byte.
+    pub(super) fn next_rank(&self, share: ShareId, bytes: usize) -> Rank {
+        if self.is_crowded(bytes) {
+            return Rank::PROVISIONAL;
+        }
+        let root = self.domains.used(share, Resource::Keys).isqrt();
+        Rank(root.min(usize::from(Rank::PROVISIONAL.0) - 1) as u8)
+    }
+
+    /// The established counter of a limit that came last, among samples from the whole shard. Those of
+    /// neighbouring cells would have come at the same time.
+    pub(super) fn latest_established(
+        &mut self,
+        share: ShareId,
+        demand: &Demand<'_>,
+        now: Now,
+    ) -> Option<u16> {
+        let cells = self.cell_count();
+        let stride = cells.div_ceil(SCAN_MAX).max(1);
+        let first = self.advance_hand() % stride;
+        let mut best = None;
+        for at in (first..cells).step_by(stride.into()) {
+            let Some(slot) = self.slots.at(at) else { continue };
+            if demand.pinned.contains(&slot.key) {
+                continue;
+            }
+            if self.is_worthless(slot, now) {
+                return Some(at);
+            }
+            if slot.domain == share && !self.provisional.contains(at) {
+                best = best.max(Some((self.provisional.rank(at), Reverse(slot.fill), at)));
+            }
+        }
+        best.map(|(_, _, at)| at)
+    }
+
     /// Whether a new counter of this many bytes finds no room among the established ones.
-    pub(super) fn is_crowded(&self, bytes: usize) -> bool {
+    fn is_crowded(&self, bytes: usize) -> bool {
         let room = |bound: usize| bound - provisional_part(bound);
         let established_keys = self.keys() - self.provisional.keys;
         let established_bytes = self.bytes - self.provisional.bytes;
@@ -119,7 +176,7 @@ impl Shard {
     }
 
     /// The limit that has the most provisional counters, if there are any.
-    fn most_provisional(&self) -> Option<ShareId> {
+    pub(super) fn most_provisional(&self) -> Option<ShareId> {
         if self.provisional.keys == 0 {
             return None;
         }

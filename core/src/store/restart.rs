@@ -108,7 +108,7 @@ fn copy_slots(
             continue;
         };
         let copy = Slot { text, domain: shard.domains.add(domain), ..slot.clone() };
-        shard.put(copy, saved.quotas.at(at), saved.provisional.contains(at));
+        shard.put(copy, saved.quotas.at(at), saved.provisional.rank(at));
     }
     refused
 }

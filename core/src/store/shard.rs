@@ -18,7 +18,7 @@ use super::eviction::Demand;
 use super::holds::{HeldHits, Holds};
 use super::lasting::Lasting;
 use super::leases::Leases;
-use super::provisional::Provisional;
+use super::provisional::{Provisional, Rank};
 use super::rollback::{Clearings, frees_capacity};
 use super::savepoint::State;
 use super::shares::{ShareId, Shares};
@@ -235,11 +235,14 @@ impl Shard {
             demand.may_be_provisional = !quota.legacy.precedes_level_24;
             self.make_room(&demand, now)?;
             let fill = fill(&outcome, quota.burst());
-            let is_provisional = demand.may_be_provisional && self.is_crowded(bytes);
             let text = self.texts.insert(&text).ok_or(StoreFullError)?;
             let domain = self.domains.add(request.domain);
+            let rank = match quota.legacy.precedes_level_24 {
+                true => Rank::default(),
+                false => self.next_rank(domain, bytes),
+            };
             let slot = slots::Slot { key: request.key, bucket, text, domain, fill, origin };
-            let at = self.put(slot, applied_quotas::stored(quota), is_provisional);
+            let at = self.put(slot, applied_quotas::stored(quota), rank);
             self.note_change(at, quota);
         }
         Ok(outcome)

@@ -8,6 +8,7 @@ use super::accounts::DurableCounter;
 use super::cold_start::{ColdStart, SlotOrigin};
 use super::holds::Holds;
 use super::leases::Leases;
+use super::provisional::Rank;
 use super::rollback::Clearings;
 use super::shard::{Shard, ShardBounds};
 use super::shares::Shares;
@@ -67,8 +68,8 @@ pub struct SlotSnapshot {
     pub origin: SlotOrigin,
     /// The quota of the latest hit.
     pub quota: AppliedQuota,
-    /// Whether it was created in a nearly full shard, and is evicted first.
-    pub is_provisional: bool,
+    /// Its place in the order of eviction.
+    pub rank: Rank,
 }
 
 /// A reservation's hold on one bucket.
@@ -153,7 +154,7 @@ impl Shard {
             fill: slot.fill,
             origin: slot.origin,
             quota: self.quotas.at(at),
-            is_provisional: self.provisional.contains(at),
+            rank: self.provisional.rank(at),
         })
     }
 
@@ -233,7 +234,7 @@ impl Shard {
 
     /// Appends a slot.
     fn restore_slot(&mut self, slot: SlotSnapshot) -> Result<(), InvalidShardError> {
-        let SlotSnapshot { key, bucket, text, domain, fill, origin, quota, is_provisional } = slot;
+        let SlotSnapshot { key, bucket, text, domain, fill, origin, quota, rank } = slot;
         if text.len() > TEXT_MAX {
             return Err(InvalidShardError::Text(text.len()));
         }
@@ -246,7 +247,7 @@ impl Shard {
         let bucket = Bucket::from_snapshot(bucket)?;
         // No more than `SLOTS_MAX` texts of `TEXT_MAX` bytes: there is room.
         let text = self.texts.insert(&text).ok_or(InvalidShardError::Text(text.len()))?;
-        self.put(Slot { key, bucket, text, domain, fill, origin }, quota, is_provisional);
+        self.put(Slot { key, bucket, text, domain, fill, origin }, quota, rank);
         Ok(())
     }
 }

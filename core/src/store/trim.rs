@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashTable;
 
 use super::cold_start::SlotOrigin;
+use super::provisional::Rank;
 use super::shard::{Shard, ShardBounds};
 use super::shares::{Resource, ShareId, Usage};
 use super::slots::{CHUNK, FULL};
@@ -38,7 +39,7 @@ impl Shard {
         self.domains.iter()
     }
 
-    /// Evicts the least used buckets of the largest limits until the shard fits `bounds`.
+    /// Evicts the latest buckets of the largest limits until the shard fits `bounds`.
     pub(crate) fn trim(&mut self, bounds: ShardBounds, evicts_exhausted: bool, now: Now) {
         if self.exceeded(bounds).is_none() {
             return;
@@ -47,42 +48,42 @@ impl Shard {
         if self.exceeded(bounds).is_none() {
             return;
         }
-        let mut by_limit = BTreeMap::<ShareId, Vec<(Reverse<u8>, u16)>>::new();
+        let mut by_limit = BTreeMap::<ShareId, Vec<(Rank, Reverse<u8>, u16)>>::new();
         for at in 0..self.cell_count() {
             let Some(slot) = self.slots.at(at) else { continue };
             let fill = if slot.origin == SlotOrigin::AssumedSpent { 0 } else { slot.fill };
             let victims = by_limit.entry(slot.domain).or_default();
             if !self.provisional.contains(at) && (fill < FULL || evicts_exhausted) {
-                victims.push((Reverse(fill), at));
+                victims.push((self.provisional.rank(at), Reverse(fill), at));
             }
         }
         by_limit.values_mut().for_each(|victims| victims.sort_unstable());
         while let Some(scarce) = self.exceeded(bounds) {
             let largest =
                 by_limit.iter_mut().max_by_key(|(id, _)| self.domains.weighted(**id, scarce));
-            let Some((_, at)) = largest.and_then(|(_, victims)| victims.pop()) else { return };
+            let Some((_, _, at)) = largest.and_then(|(_, victims)| victims.pop()) else { return };
             self.evict(at, now);
         }
     }
 
-    /// Evicts what floods can spare, which absorbs the excess of a store that has filled quickly.
+    /// Evicts what a flood can spare, which absorbs the excess of a store that has filled quickly.
     fn trim_provisional(&mut self, bounds: ShardBounds, now: Now) {
+        let Some(flooding) = self.most_provisional() else { return };
         let mut victims = Vec::new();
         for at in 0..self.cell_count() {
             if let Some(slot) = self.slots.at(at)
+                && slot.domain == flooding
                 && self.provisional.contains(at)
             {
-                victims.push((slot.fill, at, slot.domain));
+                victims.push((slot.fill, at));
             }
         }
         victims.sort_unstable();
-        for (_, at, share) in victims {
-            if self.exceeded(bounds).is_none() {
+        for (_, at) in victims {
+            if self.exceeded(bounds).is_none() || !self.can_spare_provisional(flooding) {
                 return;
             }
-            if self.can_spare_provisional(share) {
-                self.evict(at, now);
-            }
+            self.evict(at, now);
         }
     }
 
@@ -106,9 +107,7 @@ impl Shard {
                 let share = slot.domain;
                 let bytes = self.cost(&slot);
                 let moved_to = self.place(slot, quotas.at(at));
-                if provisional.contains(at) {
-                    self.provisional.insert(moved_to, share, bytes);
-                }
+                self.provisional.insert(moved_to, provisional.rank(at), share, bytes);
             }
         }
         self.compact_texts();

@@ -1483,10 +1483,10 @@ pub struct Slot {
     pub source: u32,
     #[prost(message, optional, tag = "9")]
     pub numbers: ::core::option::Option<QuotaNumbers>,
-    /// If true, the counter was created in a nearly full store, and is evicted first. Requires feature
+    /// How late the counter came, up to 255. The highest rank is evicted first. Requires feature
     /// level 24.
-    #[prost(bool, tag = "10")]
-    pub is_provisional: bool,
+    #[prost(uint32, tag = "10")]
+    pub rank: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QuotaNumbers {

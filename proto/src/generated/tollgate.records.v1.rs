@@ -111,7 +111,7 @@ pub struct Client {
 /// The plan of a client or an API key, until its next one.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Plan {
-    /// Its start, in seconds since the UNIX epoch.
+    /// The plan's start, in seconds since the UNIX epoch.
     #[prost(uint64, tag = "1")]
     pub since: u64,
     #[prost(string, tag = "2")]

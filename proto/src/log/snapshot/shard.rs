@@ -3,7 +3,7 @@
 use tollgate_core::key::{DomainTag, Key};
 use tollgate_core::limit::{AppliedQuota, QuotaNumbers, QuotaSource};
 use tollgate_core::store::{
-    Clearings, ColdStart, HoldSnapshot, InvalidShardError, Shard, ShardBounds, ShardSnapshot,
+    Clearings, ColdStart, HoldSnapshot, InvalidShardError, Rank, Shard, ShardBounds, ShardSnapshot,
     SlotOrigin, SlotSnapshot, Stats,
 };
 use tollgate_core::time::{LogTime, Now};
@@ -52,7 +52,7 @@ pub(super) fn records(snapshot: ShardSnapshot, mut push: impl FnMut(Kind)) {
             origin: wire::SlotOrigin::from(slot.origin).into(),
             source: slot.quota.source.0,
             numbers: slot.quota.numbers.map(write_numbers),
-            is_provisional: slot.is_provisional,
+            rank: slot.rank.0.into(),
         }));
     }
     for hold in snapshot.holds {
@@ -136,6 +136,11 @@ impl ShardBuilder {
         let cell = cell.ok_or(SnapshotError::OutOfOrder("slot"))?;
         let fill = u8::try_from(record.fill);
         let out_of_range = MalformedError::OutOfRange { what: "fill", found: record.fill.into() };
+        let Ok(rank) = u8::try_from(record.rank) else {
+            return Err(
+                MalformedError::OutOfRange { what: "rank", found: record.rank.into() }.into()
+            );
+        };
         *cell = Some(SlotSnapshot {
             key: Key::from_halves(record.key_high, record.key_low),
             bucket: required("slot.bucket", record.bucket)?.try_into()?,
@@ -143,7 +148,7 @@ impl ShardBuilder {
             domain: to_u16("slot.domain", record.domain)?,
             fill: fill.map_err(|_| out_of_range)?,
             origin: read_origin(record.origin)?,
-            is_provisional: record.is_provisional,
+            rank: Rank(rank),
             quota: AppliedQuota {
                 source: QuotaSource(record.source),
                 numbers: record.numbers.map(read_numbers),

@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering::Relaxed};
 
 use tollgate_core::descriptor::Charge;
-use tollgate_core::limit::Storage;
+use tollgate_core::limit::{Quota, Storage};
 use tollgate_core::plan::Operation;
 
 use crate::events::{self, log};
@@ -64,8 +64,17 @@ impl DurableRoom {
         let may_create =
             operation.quota.is_durable() && matches!(operation.charge, Charge::Hits(1..));
         let exists = || ledger.own().bucket(operation.key).is_some_and(|it| it.account().is_some());
-        if may_create && !take(&self.unchecked) && (exists() || !take(&self.checked)) {
+        if may_create && !needs_durable_counter(&operation.quota) && !self.has_spare() && !exists()
+        {
+            operation.quota.storage = Storage::Evictable;
+        } else if may_create && !take(&self.unchecked) && (exists() || !take(&self.checked)) {
             operation.quota.storage = Storage::DurableIfPresent;
         }
     }
+}
+
+/// Whether an ordinary counter would lose more than its hits. The other limits leave half of the room
+/// to these, so that a flood of names locks nobody out.
+const fn needs_durable_counter(quota: &Quota) -> bool {
+    quota.is_billed() || quota.notifies || quota.rollover.is_some() || quota.is_indirect()
 }
