@@ -183,7 +183,8 @@ class Suite:
         for _ in range(self.rounds):
             with self.installed():
                 self.exceed_limit([CHECK] * (LIMIT + 1), self.start_node)
-                self.exceed_limit([CHECK] * (LIMIT + 1), "systemctl restart tollgate")
+                status = self.machine.run(f"systemctl restart tollgate\n{CHECK}").strip()
+                expect(status == "429", f"after a restart, the spent limit returned {status}")
 
     def readme_cluster(self) -> None:
         for _ in range(self.rounds):

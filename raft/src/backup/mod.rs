@@ -18,8 +18,8 @@ use tollgate_core::replica::View;
 pub use self::directories::{DirReader, NodeCounters, ReadNodeCounters, SINGLE_NODE_NAME};
 pub use self::format::{BackupError, Header, Manifest, Section};
 pub use self::read::{read, verify};
+pub use self::replace::{BASELINE, REPLACED, RESTORED, RESTORING, is_restored_from};
 pub(crate) use self::replace::{CLAIMANTS, Replacement};
-pub use self::replace::{RESTORED, RESTORING, is_restored_from};
 pub use self::write::{Counters, Source};
 use crate::meta::MetaState;
 

@@ -21,16 +21,22 @@ pub const RESTORING: &str = "restoring";
 pub const RESTORED: [&str; 2] = ["restored", "restored.copy"];
 /// The files that name the members whose data fences this one.
 pub(crate) const CLAIMANTS: [&str; 2] = ["claimants", "claimants.copy"];
+/// The file that marks a directory whose data a restore has taken over, and names the new one.
+pub const REPLACED: &str = "replaced";
+/// The file with the names of the configuration that the data was last checked against.
+pub const BASELINE: &str = "config-baseline";
 const MOVED: &str = "moved";
 
 /// The entries that hold a node's data. Others, such as a backup, stay where they are.
-const DATA: [&str; 10] = [
+const DATA: [&str; 12] = [
     "identity",
     "groups",
     "counters",
     "previous",
     "lost",
     "unborn",
+    BASELINE,
+    REPLACED,
     RESTORED[0],
     RESTORED[1],
     CLAIMANTS[0],

@@ -10,8 +10,13 @@ pub enum DataRequirement {
     Setting,
     /// An earlier start has left this file outside the data directory.
     Mark(PathBuf),
-    /// An earlier start has used this default directory, before the configuration named another.
-    DefaultDir(PathBuf),
+    /// An earlier start with the same configuration file has used another directory.
+    OtherDir {
+        /// That directory, which still has data.
+        dir: PathBuf,
+        /// The file that says so; `None` if that is where the default or another kind of node is.
+        mark: Option<PathBuf>,
+    },
 }
 
 impl DataRequirement {
@@ -26,14 +31,22 @@ impl DataRequirement {
             ),
             Self::Mark(mark) => format!(
                 "{finding}, but an earlier start has stored data there; {ways_back}; to start \
-                 empty, run `rm {}` (see docs/operations/data.md#a-missing-directory)",
+                 empty, delete each node's mark, here with `rm {}`, and start all of them again \
+                 (for containers, see docs/operations/data.md#a-missing-directory)",
                 mark.display()
             ),
-            Self::DefaultDir(dir) => format!(
-                "{finding}, but an earlier start with this configuration has stored data in {0}; \
-                 take it over with `tollgate serve --recover-from {0}`; to start empty, move it away",
-                dir.display()
-            ),
+            Self::OtherDir { dir, mark } => {
+                let wipe = match mark {
+                    Some(mark) => format!("run `rm {}`", mark.display()),
+                    None => "move it away".to_owned(),
+                };
+                format!(
+                    "{finding}, but an earlier start with this configuration has stored data in \
+                     {0}; undo the change of `data_dir` or of the environment, or take that data \
+                     over with `tollgate serve --recover-from {0}`; to start empty, {wipe}",
+                    dir.display()
+                )
+            }
         }
     }
 }

@@ -89,8 +89,8 @@ impl StateDirs {
         let file = self.absolute(file);
         let name = Path::new(".tollgate").join(file.file_name()?).with_added_extension("data");
         let beside = DefaultDir { root: file.with_file_name(name), owner: None };
-        // An earlier start had no home directory.
-        if beside.root.exists() {
+        // An earlier start had no home directory. One that was refused has left this empty.
+        if fs::read_dir(&beside.root).is_ok_and(|mut entries| entries.next().is_some()) {
             return Some(beside);
         }
         let root = match (&self.service, &self.user) {
@@ -101,7 +101,8 @@ impl StateDirs {
         Some(DefaultDir { root, owner: Some(file.to_string_lossy().into_owned()) })
     }
 
-    /// The file which says that `dir`, the value of a `data_dir`, has had data.
+    /// The file which says that `dir`, the value of a `data_dir`, has had data. That of a
+    /// configuration file names the `data_dir` of its latest start.
     pub fn mark_of(&self, dir: &Path) -> Option<PathBuf> {
         // The Helm chart computes the same name.
         let name = short_hash(self.absolute(dir).as_os_str().as_bytes());
@@ -234,7 +235,8 @@ fn is_same_file(one: &Path, other: &Path) -> bool {
     one.file_name() == other.file_name() && is_same_dir(dir, other_dir)
 }
 
-fn is_same_dir(one: &Path, other: &Path) -> bool {
+/// Whether two paths lead to one directory that exists.
+pub fn is_same_dir(one: &Path, other: &Path) -> bool {
     matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
 }
 

@@ -80,7 +80,11 @@ fn root_beside_the_file_outlasts_a_new_home() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("t.yaml");
     let root = claim(&dirs(&[]), &file);
-    assert_eq!(claim(&dirs(&[("HOME", dir.path())]), &file), root);
+    let with_home = dirs(&[("HOME", dir.path())]);
+    // A start that was refused has stored nothing.
+    assert_ne!(find(&with_home, &file).root, root);
+    fs::create_dir(root.join(SINGLE_NODE_DIR)).unwrap();
+    assert_eq!(claim(&with_home, &file), root);
 }
 
 #[test]

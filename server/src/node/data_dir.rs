@@ -1,21 +1,17 @@
-//! Settles a node's data directory at its start, and tells a first start from a lost directory.
-//!
-//! A missing volume looks like a new installation. So a node that has data leaves a *mark* outside
-//! its directory, and a later start that finds the mark refuses to begin empty.
+//! Settles a node's data directory at its start.
 
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use rustix::fs::{Access, access};
 use tollgate_config::Config;
-use tollgate_config::state_dir::{DefaultDir, OWNER_FILE, SINGLE_NODE_DIR, StateDirs};
-use tollgate_raft::durable::{DataRequirement, create_dir_synced, write_atomic};
+use tollgate_config::state_dir::{DefaultDir, OWNER_FILE, StateDirs};
+use tollgate_raft::durable::{create_dir_synced, write_atomic};
 use tollgate_reload::Role;
 
-use crate::events::{self, log};
+use super::marks;
 
 /// The image sets this, because a container's own files end with it.
 const REQUIRE_VOLUME: &str = "TOLLGATE_REQUIRE_VOLUME";
@@ -37,10 +33,13 @@ pub(super) fn settle(file: &Config, member: Option<&str>, role: Role) -> anyhow:
         return Ok(config);
     }
     let dirs = StateDirs::from_variables(std::env::var_os);
-    let default = dirs.default_dir(file);
-    let key = if file.cluster.is_some() { "cluster.data_dir" } else { "node.data_dir" };
+    let key = match (&file.file, &file.cluster) {
+        (None, _) => "TOLLGATE_DATA_DIR",
+        (Some(_), Some(_)) => "cluster.data_dir",
+        (Some(_), None) => "node.data_dir",
+    };
     if file.needs_default_dir() {
-        let Some(default) = &default else {
+        let Some(default) = &dirs.default_dir(file) else {
             bail!(
                 "there is no default data directory, because none of `STATE_DIRECTORY`, \
                  `XDG_STATE_HOME` and `HOME` is set; set `TOLLGATE_DATA_DIR` to a directory, or to \
@@ -53,42 +52,10 @@ pub(super) fn settle(file: &Config, member: Option<&str>, role: Role) -> anyhow:
     } else if let Some(root) = file.data_root() {
         require_volume(root, key)?;
     }
-    let Some(root) = config.data_root() else { return Ok(config) };
-    let mark = dirs.mark_of(root).filter(|mark| mark.exists());
-    let earlier = match default {
-        Some(default) if !file.needs_default_dir() => earlier_data(&default, member),
-        _ => None,
-    };
     if config.node.requires_data.is_none() {
-        config.node.requires_data =
-            earlier.map(DataRequirement::DefaultDir).or(mark.map(DataRequirement::Mark));
+        config.node.requires_data = marks::find_requirement(&config, member);
     }
     Ok(config)
-}
-
-/// Notes that the directory has data now. A host without a place for the mark can still serve.
-pub(super) fn leave_mark(config: &Config, role: Role, name: &str) {
-    let Some(dir) = of_process(config, role, name) else { return };
-    let Some(root) = config.data_root() else { return };
-    let mark = match StateDirs::from_variables(std::env::var_os).mark_of(root) {
-        Some(mark) => match write_mark(&mark, root) {
-            Ok(()) => mark.display().to_string(),
-            Err(error) => format!("none, because {} cannot be written: {error}", mark.display()),
-        },
-        None => "none, because `TOLLGATE_MARK_DIR` and `HOME` are not set".to_owned(),
-    };
-    log!(events::DATA_DIR_OPENED, folder = %dir.display(), mark, "using the data directory");
-}
-
-fn write_mark(mark: &Path, root: &Path) -> io::Result<()> {
-    let Some(dir) = mark.parent() else { return Ok(()) };
-    if mark.exists() {
-        return Ok(());
-    }
-    create_dir_synced(dir)?;
-    // Only the file's existence counts, so members on one machine may write it at once.
-    std::fs::write(mark, [root.as_os_str().as_bytes(), b"\n"].concat())?;
-    std::fs::File::open(dir)?.sync_all()
 }
 
 /// Makes the default root this configuration's own.
@@ -140,14 +107,5 @@ fn require_volume(root: &Path, key: &str) -> anyhow::Result<()> {
 }
 
 fn remedies(key: &str) -> String {
-    format!("mount a volume there or set `{key}` to one, or write `{key}: \"off\"` to keep nothing")
-}
-
-/// The default directory in which this node has stored data.
-fn earlier_data(default: &DefaultDir, member: Option<&str>) -> Option<PathBuf> {
-    if default.other_owner().is_some() {
-        return None;
-    }
-    let names = member.into_iter().chain([SINGLE_NODE_DIR]);
-    names.map(|name| default.root.join(name)).find(|dir| dir.join("identity").exists())
+    format!("mount a volume there or set `{key}` to one, or to `off` to keep nothing")
 }

@@ -12,6 +12,7 @@ mod fd_limits;
 mod hot_restart;
 mod listener_access;
 mod listeners;
+mod marks;
 mod restore;
 mod rollouts;
 mod route_sync;
@@ -102,7 +103,7 @@ fn start_and_serve(
     let member = member.as_deref();
     let config = local_config(settled, member, role);
     let mut warnings = startup_warnings::log(&config, &origin, role, &greeting);
-    let restore = restore::plan(&config, member, role, recover_from, &mut warnings)?;
+    let restore = restore::plan(&config, member, role, &recover_from, &mut warnings)?;
     let process = Process::new(&file, role, member, warnings, inspect_paths_and_addresses);
     let (metrics, clock) = (metrics::install(), Arc::new(SystemClock::start()) as Arc<dyn Clock>);
     let budget = MemoryBudget::new(config.bounds.in_flight_bytes_max);
@@ -125,7 +126,7 @@ fn start_and_serve(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sources = auth_sources(&registry, &runtime, role);
     let name = node_name(&config, member);
-    data_dir::leave_mark(&config, role, &name);
+    marks::leave(&config, role, &name, &recover_from);
     let counters = Counters::new(&config, role, joined.as_ref(), stored, &clock)?;
     let decider = Arc::new(decider::build(&config, &name, secret, counters, clock)?);
     let routes = RouteSync::new(settled, &origin, role, &name, &decider, &sources);

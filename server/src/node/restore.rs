@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use tollgate_config::Config;
 use tollgate_config::state_dir::SINGLE_NODE_DIR;
-use tollgate_raft::backup::{RESTORED, RESTORING, SINGLE_NODE_NAME, is_restored_from};
+use tollgate_raft::backup::{REPLACED, RESTORED, RESTORING, SINGLE_NODE_NAME, is_restored_from};
 use tollgate_raft::durable::{DirLock, NodeIdentity, member_dirs};
 use tollgate_raft::node::{Recovery, RecoveryTarget};
 use tollgate_reload::Role;
 use tollgate_service::ledger::StoredCounters;
 
+use super::marks;
 use crate::events::{self, log};
 
 /// The restore that this start makes, if any. Adds to the process's `warnings`.
@@ -19,7 +20,7 @@ pub(super) fn plan(
     config: &Config,
     member: Option<&str>,
     role: Role,
-    sources: Vec<PathBuf>,
+    sources: &[PathBuf],
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Option<Recovery>> {
     let dir = match &config.cluster {
@@ -37,11 +38,13 @@ pub(super) fn plan(
         }
         Some(dir) if sources.is_empty() => {
             forget_restore(&dir)?;
+            check_replaced(&dir)?;
             let warning = check_other_data(config, &dir)?;
             check_required_data(config, &dir)?;
             warning
         }
-        Some(dir) if is_restored_from(&dir, &sources).with_context(|| cannot_use(&dir))? => {
+        Some(dir) if is_restored_from(&dir, sources).with_context(|| cannot_use(&dir))? => {
+            check_replaced(&dir)?;
             check_required_data(config, &dir)?;
             Some(format!(
                 "ignoring `--recover-from`, because an earlier start has restored from the same \
@@ -52,7 +55,11 @@ pub(super) fn plan(
         }
         _ => {
             let read_node = StoredCounters::export;
-            return Ok(Some(Recovery { sources, read_node, target: target(config) }));
+            return Ok(Some(Recovery {
+                sources: sources.to_vec(),
+                read_node,
+                target: target(config),
+            }));
         }
     };
     if let Some(warning) = warning {
@@ -91,6 +98,20 @@ fn forget_restore(dir: &Path) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Refuses a directory whose data has gone on in another, where keys may have been revoked since.
+fn check_replaced(dir: &Path) -> anyhow::Result<()> {
+    let mark = dir.join(REPLACED);
+    let Some(newer) = marks::read_mark(&mark) else { return Ok(()) };
+    bail!(
+        "the data in {} is outdated, because a restore has moved it to {}; take that back with \
+         `tollgate serve --recover-from PATH`, where PATH is a backup or that directory; to go on \
+         with the outdated data, run `rm {}`",
+        dir.display(),
+        newer.display(),
+        mark.display()
+    )
 }
 
 /// Refuses to start a new cluster beside a single node's data, or the reverse. If both kinds have

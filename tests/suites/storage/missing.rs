@@ -88,6 +88,35 @@ async fn naming_a_directory_strands_no_default_one() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn edited_directory_strands_no_data() -> anyhow::Result<()> {
+    let site = Site::new(None)?.with_home();
+    let node = &site.nodes[0];
+    let processes = site.start(0).await?;
+    node.sell(1).await?;
+    stop(processes).await?;
+    let earlier = node.data.to_string_lossy();
+    for (old, new) in [("data_dir: data/a", "data_dir: ''"), ("data_dir: ''", "data_dir: other")] {
+        site.edit(old, new)?;
+        let message = refusal(&mut node.launch()?).await?;
+        ensure!(message.contains(&format!("--recover-from {earlier}`")), "{message}");
+    }
+    let restored = Process::start("a", node.serve(None)?.args(["--recover-from", &earlier]))?;
+    node.expect_sales(1).await?;
+    node.sell(2).await?;
+    stop(vec![restored]).await?;
+
+    // The first directory lacks the second sale.
+    site.edit("data_dir: other", "data_dir: data/a")?;
+    let message = refusal(&mut node.launch()?).await?;
+    ensure!(message.contains("outdated"), "{message}");
+    let newer = site.dir.path().join("other");
+    let restored = Process::start("a", node.serve(None)?.arg("--recover-from").arg(newer))?;
+    node.expect_sales(2).await?;
+    stop(vec![restored]).await?;
+    site.start(2).await.map(drop)
+}
+
+#[tokio::test]
 async fn container_without_a_volume_is_refused() -> anyhow::Result<()> {
     let site = Site::new(None)?;
     // Nobody can create this directory, should the check fail.
@@ -101,9 +130,6 @@ async fn container_without_a_volume_is_refused() -> anyhow::Result<()> {
     let mut command = site.nodes[0].serve(None)?;
     command.env("TOLLGATE_REQUIRE_VOLUME", "true");
     let message = refusal(&mut Process::start("a", &mut command)?).await?;
-    ensure!(
-        message.contains("on no volume") && message.contains("`node.data_dir: \"off\"`"),
-        "{message}"
-    );
+    ensure!(message.contains("on no volume") && message.contains("`node.data_dir`"), "{message}");
     Ok(())
 }

@@ -12,14 +12,13 @@ use serde::{Deserialize, Serialize};
 use tollgate_admin_api::view::{Dependency, DependencyKind as Kind};
 use tollgate_auth::{Aliases, Renames, RouteLimit};
 use tollgate_core::limit::Algorithm;
+use tollgate_raft::backup::BASELINE;
 use tollgate_runtime::files::open_regular;
 use tollgate_runtime::private_fs;
 
 use super::{CallerNames, Definitions, Lack};
 use crate::authorization::IncludedGuard;
 use crate::{Config, Issue};
-
-const FILE_NAME: &str = "config-baseline";
 
 /// Room for the names of the largest configuration.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -110,7 +109,7 @@ impl Baseline {
     /// The baseline in a data directory. A damaged one counts as none, so that it stops no start.
     pub fn read(data_dir: &Path) -> Option<Self> {
         let mut bytes = Vec::new();
-        let file = open_regular(&data_dir.join(FILE_NAME)).ok()?;
+        let file = open_regular(&data_dir.join(BASELINE)).ok()?;
         file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
         serde_json::from_slice(&bytes).ok()
     }
@@ -120,7 +119,7 @@ impl Baseline {
     /// # Errors
     /// Any I/O error.
     pub fn save(&self, data_dir: &Path) -> io::Result<()> {
-        let path = data_dir.join(FILE_NAME);
+        let path = data_dir.join(BASELINE);
         let next = path.with_extension("next");
         let mut file = private_fs::create(&next)?;
         file.write_all(&serde_json::to_vec(self)?)?;
