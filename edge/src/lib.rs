@@ -105,7 +105,6 @@ pub use self::exchange::Edge;
 pub use self::failure::EdgeError;
 pub use self::framing::{Http2Body, MergingStream, OpenBodies, ReadTimeouts, RefusedHead};
 pub use self::headers::edits::HeaderEdits;
-pub use self::headers::forwarded::parse_address;
 pub use self::headers::protected::ProtectedHeaders;
 pub use self::leg_template::{LegTarget, LegTargetError};
 pub use self::meter::{Completion, Meter};

@@ -8,7 +8,7 @@
 //! [`ClientFrom`] is for the others.
 
 use std::borrow::Cow;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::LazyLock;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
@@ -16,6 +16,8 @@ use tollgate_core::name_set::NameSet;
 
 use super::remove_if;
 use super::rfc7239::elements;
+use tollgate_core::address::parse_address;
+
 use crate::client::Downstream;
 use crate::header_value::value;
 use crate::proxies::{ClientFrom, ClientSource, TrustedProxies};
@@ -171,17 +173,6 @@ impl TrustedProxies {
         }
         (client, element)
     }
-}
-
-/// Parses an address as proxies write it: a port is optional, and so are the brackets and the zone
-/// of an IPv6 address.
-pub fn parse_address(text: &str) -> Option<IpAddr> {
-    let text = text.trim_matches('"');
-    let plain = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
-    let bare = || plain.parse::<IpAddr>().ok();
-    let with_port = || text.parse::<SocketAddr>().ok().map(|address| address.ip());
-    let with_zone = || text.split_once('%')?.0.trim_start_matches('[').parse().map(IpAddr::V6).ok();
-    bare().or_else(with_port).or_else(with_zone).map(|address| address.to_canonical())
 }
 
 /// Sets the forwarding headers. Values from untrusted peers are dropped; those from trusted proxies

@@ -3,7 +3,8 @@
 
 use std::net::IpAddr;
 
-use super::forwarded::parse_address;
+use tollgate_core::address::parse_address;
+
 use crate::proxies::Element;
 
 /// The elements of a line in reverse order; `None` for an unparsable one.

@@ -157,7 +157,7 @@ impl Entry {
         if self.peer.is_none() {
             let last;
             (list, last) = list.rsplit_once(',').unwrap_or(("", list));
-            self.peer = tollgate_edge::parse_address(last.trim());
+            self.peer = tollgate_core::address::parse_address(last.trim());
         }
         self.add_header(HeaderName::from_static("x-forwarded-for"), list);
     }

@@ -8,8 +8,8 @@ use http::header::USER_AGENT;
 use http::{HeaderName, Method};
 use serde_json::Value;
 use tollgate_config::excerpt;
+use tollgate_core::address::parse_address;
 use tollgate_core::time::{Wall, saturating_nanos};
-use tollgate_edge::parse_address;
 
 use super::entry::{Caller, Entry, OwnFields, SkipError, present};
 use super::text::USER_AGENT_HEADER;

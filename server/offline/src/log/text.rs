@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 
 use http::header::{REFERER, USER_AGENT};
-use tollgate_edge::parse_address;
+use tollgate_core::address::parse_address;
 
 use super::entry::{Caller, Entry, SkipError, present};
 use crate::timestamp;

@@ -11,8 +11,9 @@ use tollgate_auth::reasons;
 use tollgate_auth::{
     AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ResponseCost, RouteLimit,
 };
+use tollgate_core::address::parse_address;
 use tollgate_core::error_code::ErrorCode;
-use tollgate_edge::{EdgeRules, FormattedDenial, ProxiedRequest, parse_address};
+use tollgate_edge::{EdgeRules, FormattedDenial, ProxiedRequest};
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
 };

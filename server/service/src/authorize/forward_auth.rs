@@ -16,10 +16,11 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Authorized, CustomResponse, Denial, Headers};
+use tollgate_core::address::parse_address;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::path::PathError;
 use tollgate_core::request_body::FORM_METHODS_KEY;
-use tollgate_edge::{EdgeRules, FormattedDenial, parse_address};
+use tollgate_edge::{EdgeRules, FormattedDenial};
 
 use super::AuthzResult;
 use super::other_proxies::rules_for;

@@ -3,8 +3,9 @@
 use tollgate_auth::{
     AuthRequest, FROM_CODE_KEY, Headers, OTHER_PATH_KEY, REPORTS_END_KEY, ROUTE_KEY, RequestPart,
 };
+use tollgate_core::address::parse_address;
 use tollgate_core::request_body::{BODY_KEY, VALUE_BYTES_MAX};
-use tollgate_edge::{BodyReading, RequestBody, parse_address};
+use tollgate_edge::{BodyReading, RequestBody};
 use tollgate_proto::v1::{AuthorizeView, FieldError, FieldErrorKind};
 
 use crate::authorize::{MAY_WAIT_KEY, REFUNDS_KEY, counted};
@@ -71,8 +72,7 @@ pub(super) fn parse<'a>(
         *message;
     FieldErrorKind::check_count(HEADERS_MAX, headers.len()).map_err(|it| it.at("headers"))?;
     check_parts(message, authorization)?;
-    // Frameworks add the zone to a link-local address.
-    let source = parse_address(ip).or_else(|| parse_address(ip.split_once('%')?.0));
+    let source = parse_address(ip);
     if source.is_none() && !ip.is_empty() {
         return Err(FieldErrorKind::Expected("one IP address").at("ip"));
     }

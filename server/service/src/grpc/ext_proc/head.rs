@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use tollgate_auth::{AuthRequest, Headers, REPORTS_END_KEY, ROUTE_KEY};
+use tollgate_core::address::parse_address;
 use tollgate_core::query::{Syntax, parameters};
-use tollgate_edge::parse_address;
 use tollgate_proto::ext_proc::{Head, HeaderEdits};
 use tollgate_telemetry::trace::{ContextSource, Tracer};
 
