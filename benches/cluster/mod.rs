@@ -43,7 +43,7 @@ use crate::load::runner::{self, in_turn, is_selected, seconds};
 /// 100,000 clients or (`hot`) always the same one. `flood` counts the log entries that the denials
 /// of one client cause.
 ///
-/// `round` measures light loads too, beside `durability: disk`, a bare Raft group, and Redis with
+/// `round` measures light loads too, beside each `durability`, a bare Raft group, and Redis with
 /// two replicas (redis-server on PATH, or TOLLGATE_REDIS). It counts allocations if `perf` may trace.
 #[derive(Debug, Parser)]
 pub(crate) struct Arguments {
@@ -115,7 +115,7 @@ async fn measure_round(arguments: &Arguments, report: &mut Report) -> anyhow::Re
         lineup.add_nodes(&binary.display().to_string(), binary, workers, groups).await?;
     }
     if arguments.against.is_empty() {
-        lineup.add_durable(&arguments.binary.path, workers, groups).await?;
+        lineup.add_other_durabilities(&arguments.binary.path, workers, groups).await?;
         lineup.services.append(&mut others.insert(Others::start(report).await?).services);
     }
     lineup.measure(&arguments.loads, rounds, seconds, report).await

@@ -54,7 +54,7 @@ async fn measure_decisions(options: &edge::Options, report: &mut Report) -> anyh
     report.note(format!("decisions: {rounds} rounds of {seconds:?}"));
     let (mut lineup, binary) = (Lineup::default(), &options.binary.path);
     lineup.add_nodes("Tollgate", binary, NonZeroUsize::MIN, GROUPS).await?;
-    lineup.add_durable(binary, NonZeroUsize::MIN, GROUPS).await?;
+    lineup.add_other_durabilities(binary, NonZeroUsize::MIN, GROUPS).await?;
     let mut peers = servers::start(report).await?;
     lineup.services.append(&mut peers.services);
     lineup.measure(Load::value_variants(), rounds, seconds, report).await

@@ -81,16 +81,18 @@ impl Lineup {
         Ok(())
     }
 
-    /// Starts three members that sync each entry.
-    pub(crate) async fn add_durable(
+    /// Starts three members for each `durability` besides the default.
+    pub(crate) async fn add_other_durabilities(
         &mut self,
         binary: &Path,
         workers: NonZeroUsize,
         groups: usize,
     ) -> anyhow::Result<()> {
-        let keys = "  durability: disk\n  data_dir: data\n";
-        let cluster = nodes::start_cluster(binary, workers, groups, &limits(), keys).await?;
-        self.add("Tollgate, 3 nodes, disk".to_owned(), cluster);
+        for durability in ["memory", "disk"] {
+            let keys = format!("  durability: {durability}\n  data_dir: data\n");
+            let cluster = nodes::start_cluster(binary, workers, groups, &limits(), &keys).await?;
+            self.add(format!("Tollgate, 3 nodes, {durability}"), cluster);
+        }
         Ok(())
     }
 
