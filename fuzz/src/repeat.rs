@@ -61,11 +61,15 @@ fn assert_well_formed(request: &RateLimitRequest, response: &RateLimitResponse) 
     assert_eq!(response.statuses.len(), request.descriptors.len());
     let is_valid = |code: i32| code == Code::Ok as i32 || code == Code::OverLimit as i32;
     assert!(is_valid(response.overall_code), "{response:?}");
+    // A limit without `overdraft` may deny the whole call.
+    let has_zero_hits =
+        request.descriptors.iter().any(|it| it.hits_addend.is_some_and(|it| it.value == 0));
     for status in &response.statuses {
         assert!(is_valid(status.code), "{status:?}");
         let over = status.code == Code::OverLimit as i32;
         // Among named limits, a descriptor that matches none is denied too.
-        let has_cause = status.current_limit.is_some() || request.domain == NAMED_DOMAIN;
+        let has_cause =
+            status.current_limit.is_some() || request.domain == NAMED_DOMAIN || has_zero_hits;
         assert!(!over || has_cause, "over without a limit: {status:?}");
         let waits = status.duration_until_reset.as_ref();
         assert!(waits.is_none_or(|wait| wait.seconds >= 0 && wait.nanos == 0), "{status:?}");

@@ -1,7 +1,8 @@
 //! Finds the requests to a language model's API that generate nothing.
 //!
 //! Fetching, updating or cancelling a stored response returns it with the usage of its creation,
-//! which is charged already. In doubt a request is charged, because the caller writes it.
+//! which is charged already. Counting a prompt's tokens reports no usage, and would pay the estimate.
+//! In doubt a request is charged, because the caller writes it.
 
 use tollgate_core::method_override;
 use tollgate_core::request_body::UPGRADE_KEY;
@@ -21,7 +22,7 @@ pub(super) fn generates_nothing(cost: &ResponseCost, input: &LimitInput<'_>) -> 
         "GET" | "HEAD" | "OPTIONS" | "DELETE" => true,
         "POST" => {
             let path = request.target.split_once('?').map_or(request.target, |(path, _)| path);
-            changes_stored_response(format, path)
+            is_free_post(format, path)
         }
         _ => false,
     };
@@ -33,11 +34,16 @@ pub(super) fn generates_nothing(cost: &ResponseCost, input: &LimitInput<'_>) -> 
         && method_override::in_query(request.query()).next().is_none()
 }
 
-/// Whether a `POST` to this path cancels a response, or edits the metadata of a chat completion.
-fn changes_stored_response(format: UsageFormat, path: &str) -> bool {
+/// Whether a `POST` to this path counts tokens, cancels a response, or edits the metadata of a chat
+/// completion.
+fn is_free_post(format: UsageFormat, path: &str) -> bool {
+    let path = path.strip_suffix('/').unwrap_or(path);
+    if format == UsageFormat::Gemini {
+        return path.strip_suffix(":countTokens").is_some_and(is_plain_path);
+    }
     let mut segments = path.rsplit('/');
     let last = [segments.next(), segments.next(), segments.next()];
-    let is_about_one = match (format, last) {
+    let is_free = match (format, last) {
         (UsageFormat::OpenAiResponses, [Some("cancel"), Some(id), Some("responses")])
         | (UsageFormat::GeminiInteractions, [Some("cancel"), Some(id), Some("interactions")]) => {
             !id.is_empty()
@@ -45,10 +51,18 @@ fn changes_stored_response(format: UsageFormat, path: &str) -> bool {
         (UsageFormat::OpenAiChat, [Some(id), Some("completions"), Some("chat")]) => {
             id.starts_with("chatcmpl-")
         }
+        (UsageFormat::OpenAiResponses, [Some("input_tokens"), Some("responses"), _])
+        | (UsageFormat::Anthropic, [Some("count_tokens"), Some("messages"), _]) => true,
         _ => false,
     };
-    // With any other character, such as `;` or `%`, an upstream could read another path.
-    is_about_one && path.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-".contains(&byte))
+    is_free && is_plain_path(path)
+}
+
+/// With any other character, such as `;` or `%`, an upstream could read another path. The names of
+/// models have dots.
+fn is_plain_path(path: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/_-.".contains(&byte);
+    path.bytes().all(is_plain) && !path.contains("/.")
 }
 
 #[cfg(test)]
@@ -56,12 +70,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_exact_paths_change_a_stored_response() {
-        use UsageFormat::{GeminiInteractions, OpenAiChat, OpenAiResponses};
+    fn only_exact_paths_are_free() {
+        use UsageFormat::{Anthropic, Gemini, GeminiInteractions, OpenAiChat, OpenAiResponses};
         for (format, path, expected) in [
             (OpenAiResponses, "/v1/responses/resp_1/cancel", true),
             (GeminiInteractions, "/v1beta/interactions/v1_Ab-c/cancel", true),
             (OpenAiChat, "/v1/chat/completions/chatcmpl-1", true),
+            (OpenAiResponses, "/v1/responses/resp_1/cancel/", true),
+            (OpenAiResponses, "/v1/responses/input_tokens", true),
+            (Anthropic, "/v1/messages/count_tokens", true),
+            (Gemini, "/v1beta/models/gemini-2.5-pro:countTokens", true),
+            (Gemini, "/v1beta/models/a:generateContent/b:countTokens", false),
+            (Anthropic, "/v1/messages", false),
             (OpenAiResponses, "/v1/responses", false),
             (OpenAiResponses, "/v1/responses/compact", false),
             (OpenAiResponses, "/v1/responses//cancel", false),
@@ -70,7 +90,7 @@ mod tests {
             (OpenAiChat, "/v1/chat/completions/", false),
             (OpenAiChat, "/v1/responses/resp_1/cancel", false),
         ] {
-            assert_eq!(changes_stored_response(format, path), expected, "{path}");
+            assert_eq!(is_free_post(format, path), expected, "{path}");
         }
     }
 }

@@ -4,16 +4,17 @@
 //! of each [pair](Overflow). The caller keeps the shards locked until it has made the charges.
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::bucket::{Bucket, Outcome};
 use crate::command::ChargeOp;
 use crate::descriptor::Charge;
 use crate::key::Key;
-use crate::limit::{Overflow, Quota};
+use crate::limit::{Alignment, Overflow, Period, Quota};
 use crate::plan::Label;
 use crate::store::{HeldHits, Place, Shard};
-use crate::time::Now;
+use crate::time::{Now, Wall};
 
 /// Calls its second argument with the shard of a key.
 pub(super) type ReadShard<'a> = &'a mut dyn FnMut(Key, &mut dyn FnMut(&Shard));
@@ -86,6 +87,7 @@ impl<'a, A: Clone + AsRef<ChargeOp> + AsMut<ChargeOp>> Resolved<'a, A> {
                 (first.quota.overflow, second.quota.overflow, first.charge)
             {
                 let [one, other] = [&*first, &*second].map(|op| Counter::read(op, now, read));
+                align_windows(&one, &other, &mut second.quota);
                 let taken = cost.min(one.room());
                 let (parts, shadows) = ([taken, cost - taken], [first.shadow, second.shadow]);
                 let wait = if taken < cost { wait(&one, &other, cost) } else { Duration::ZERO };
@@ -137,6 +139,14 @@ impl Counter {
         found.unwrap_or_else(|| Self { quota, bucket: Bucket::new(&quota, now), held, now })
     }
 
+    /// The window in which a durable counter would count a hit.
+    fn window(&self) -> Option<Range<Wall>> {
+        let mut bucket = self.bucket.clone();
+        HeldHits::NOTHING.charge(&mut bucket, &self.quota, Charge::Hits(0), self.now);
+        let window = bucket.account()?.window;
+        Some(window.starts..window.ends)
+    }
+
     fn try_charge(&self, held: &HeldHits, hits: u64) -> Outcome {
         held.charge(&mut self.bucket.clone(), &self.quota, Charge::Hits(hits), self.now)
     }
@@ -156,6 +166,28 @@ impl Counter {
             !self.quota.window.is_endless() && !self.quota.is_exceeded_by(Charge::Hits(hits));
         can_refill
             .then(|| self.try_charge(&HeldHits::NOTHING, hits).retry_after.unwrap_or_default())
+    }
+}
+
+/// Lets the second limit of a pair start its window as the first has. After a new billing day, the
+/// first keeps its running window. The second may have none, and would date its overage in a month
+/// that is already invoiced.
+fn align_windows(first: &Counter, second: &Counter, quota: &mut Quota) {
+    let has_same_calendar = quota.window.alignment() == Alignment::Calendar
+        && quota.window == first.quota.window
+        && quota.period == first.quota.period;
+    if !has_same_calendar || quota.legacy.precedes_level_24 {
+        return;
+    }
+    let Some(running) = first.bucket.account() else { return };
+    let is_usual = quota.window_at(first.now.epoch) == (running.window.starts..running.window.ends);
+    if is_usual {
+        return;
+    }
+    let Some(window) = first.window() else { return };
+    if second.window().is_some_and(|own| own != window) {
+        let next_end = quota.window_at(window.end).end;
+        quota.period.boundaries = [window.start, window.end, next_end].map(Period::boundary);
     }
 }
 

@@ -7,8 +7,10 @@ use proptest::prelude::*;
 use super::fixtures::{Ledger, SECOND, cost, id, op, quotas};
 use crate::bucket::Outcome;
 use crate::command::{Atomicity, ChargeOp, Combiner, Command, HoldAction, HoldOp, Reply};
-use crate::limit::{Overflow, Quota, Storage, Unit, Window};
+use crate::limit::{Overflow, Period, Quota, Storage, Unit, Window};
 use crate::reservation::HOLD_TERM;
+
+const DAY: Duration = Duration::from_hours(24);
 
 /// An allowance of 10 an hour, and 20 credits.
 fn pair(hits: u64) -> [ChargeOp; 2] {
@@ -54,6 +56,30 @@ fn straddling_cost_is_divided() {
     let charges = ChargeOp::as_charged(&pair(7), &outcomes).into_owned();
     ledger.run(Command::RollBack { charges, charged_at: ledger.replica.latest() });
     assert_eq!(ledger.of_pair(), [(0, 7), (0, 0)]);
+}
+
+#[test]
+fn overage_has_the_window_of_its_allowance() {
+    let mut ledger = Ledger::new();
+    let today = Period::boundary(ledger.wait(DAY * 40).replica.latest().epoch);
+    let months = |days: [i32; 3], hits| {
+        let boundaries = days.map(|days| today.saturating_add_signed(days * 86_400));
+        let period = Period { boundaries, utc_offset: 0 };
+        let month = Quota::per_window(5, Window::calendar(Unit::Month));
+        let quota = Quota { period, is_metered: true, ..durable(month) };
+        pair_of(quota, quota, hits)
+    };
+    let window = |ledger: &Ledger, op: &ChargeOp| {
+        let slot = ledger.replica.slots().find(|slot| slot.key == op.key).unwrap();
+        let window = slot.bucket.account().unwrap().window;
+        (window.starts, window.ends)
+    };
+    ledger.charge(&months([-9, 22, 52], 3));
+    // The client gets another billing day, and then has its first overage.
+    let moved = months([-18, 10, 41], 6);
+    ledger.charge(&moved);
+    assert_eq!(moved.each_ref().map(|op| ledger.counts(op).1), [5, 4]);
+    assert_eq!(window(&ledger, &moved[1]), window(&ledger, &moved[0]));
 }
 
 #[test]

@@ -54,6 +54,11 @@ pub struct Period {
 }
 
 impl Period {
+    /// A time as an element of [`Self::boundaries`].
+    pub(crate) fn boundary(at: Wall) -> u32 {
+        u32::try_from(at.as_nanos() / NANOS_PER_SECOND).unwrap_or(u32::MAX)
+    }
+
     /// The window that contains `at`. Outside the period, windows have the length of `window`.
     pub fn window_at(&self, window: Window, at: Wall) -> Range<Wall> {
         let [first, second, end] = self.boundaries.map(wall);

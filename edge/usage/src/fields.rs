@@ -95,7 +95,8 @@ fn chat(pointer: &[u8]) -> Option<Field> {
         b"/model" => Field::Model,
         b"/x_groq/error" => Field::Error,
         _ => match pointer.strip_prefix(b"/x_groq").unwrap_or(pointer).strip_prefix(b"/usage")? {
-            b"" | b"/prompt_tokens_details" | b"/completion_tokens_details" => Field::Parent,
+            b"" | b"/completion_tokens_details" => Field::Parent,
+            details if in_input_details(details) == Some(b"") => Field::Parent,
             count => Field::Count(chat_count(count)?),
         },
     })
@@ -107,8 +108,16 @@ fn chat_count(pointer: &[u8]) -> Option<Count> {
         b"/completion_tokens" => Count::Output,
         b"/total_tokens" => Count::Total,
         b"/completion_tokens_details/reasoning_tokens" => Count::Reasoning,
-        _ => cache_count(pointer.strip_prefix(b"/prompt_tokens_details").unwrap_or(pointer))?,
+        _ => cache_count(in_input_details(pointer).unwrap_or(pointer))?,
     })
+}
+
+/// The rest of a place in the usage's details of the input. A compatible server may use any of
+/// these names with either of OpenAI's formats.
+fn in_input_details(pointer: &[u8]) -> Option<&[u8]> {
+    let names: [&[u8]; 3] =
+        [b"/prompt_tokens_details", b"/input_tokens_details", b"/prompt_token_details"];
+    names.into_iter().find_map(|name| pointer.strip_prefix(name))
 }
 
 /// A count of cached tokens in one of OpenAI's formats. Compatible servers and gateways put these
@@ -161,7 +170,7 @@ fn responses(pointer: &[u8]) -> Option<Field> {
         b"/delta" => Field::Delta,
         _ => match pointer.strip_prefix(b"/response").unwrap_or(pointer) {
             b"" | b"/usage" => Field::Parent,
-            b"/usage/input_tokens_details" | b"/usage/output_tokens_details" => Field::Parent,
+            b"/usage/output_tokens_details" => Field::Parent,
             b"/model" => Field::Model,
             b"/status" => Field::Status,
             b"/usage/input_tokens" => Field::Count(Count::Input),
@@ -169,8 +178,10 @@ fn responses(pointer: &[u8]) -> Option<Field> {
             b"/usage/output_tokens_details/reasoning_tokens" => Field::Count(Count::Reasoning),
             other => {
                 let name = other.strip_prefix(b"/usage")?;
-                let name = name.strip_prefix(b"/input_tokens_details").unwrap_or(name);
-                Field::Count(cache_count(name)?)
+                match in_input_details(name).unwrap_or(name) {
+                    b"" => Field::Parent,
+                    name => Field::Count(cache_count(name)?),
+                }
             }
         },
     })

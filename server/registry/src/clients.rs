@@ -130,6 +130,8 @@ impl Registry {
         let rest = Client {
             name: client.name.clone(),
             providers: client.providers.clone(),
+            // Its last invoice is still to come.
+            labels: client.labels.clone(),
             is_suspended: true,
             is_deleted: true,
             changed: now,

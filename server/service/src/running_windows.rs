@@ -33,7 +33,7 @@ impl RunningCensus {
         account: &Account,
         now: Wall,
     ) {
-        if account.is_endless || now >= account.window.ends {
+        if !account.is_endless && now >= account.window.ends {
             return;
         }
         let Some(group) = Group::of(active, name, account) else { return };

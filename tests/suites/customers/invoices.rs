@@ -157,6 +157,12 @@ async fn lowered_quota_is_announced_and_exported() -> anyhow::Result<()> {
     };
     ensure!(notes(&file.replace("yearly: 100", "yearly: 50"))?.is_empty());
     ensure!(notes(&file.replace(", rollover: 3", ""))?.len() == 1);
+    ensure!(notes(&file.replace("{name: yearly, else: overage}", "yearly"))?.len() == 1);
+    ensure!(
+        notes(&file.replace("window: year, metered: true, r", "window: 365d, metered: true, r"))?
+            .len()
+            == 1
+    );
     let lowered = file.replace("yearly: 10}", "yearly: 5}");
     let [note] = &notes(&lowered)?[..] else { anyhow::bail!("{:?}", notes(&lowered)) };
     ensure!(
@@ -217,6 +223,45 @@ async fn plans_without_hits_are_exported() -> anyhow::Result<()> {
         let line = csv.lines().nth(1).context("no row")?;
         ensure!(line.starts_with(start) && line.ends_with(end), "{csv}");
     }
+    node.run_json(&words("clients delete 007 --yes"))?;
+    let export = node.run_json(&words("usage --plans --client 007"))?;
+    ensure!(export["plans"][0]["labels"]["account"] == "0042", "{export}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn flood_of_an_unbilled_limit_locks_nobody_out() -> anyhow::Result<()> {
+    let sections = "counter_store: {max_durable_counters: 20}
+limits:
+  free: {by: [client], limit: 1, window: year}
+  paid: {by: [client], limit: 1, window: year, metered: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    for expected in [200, 429] {
+        for number in 0..40 {
+            let status = check(node.http_addr(), ["free", &number.to_string()], 1).await?;
+            ensure!(status == expected, "{number}: {status}");
+        }
+    }
+    ensure!(check(node.http_addr(), ["paid", "acme"], 1).await? == 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn top_up_is_a_repeat_after_its_expiry() -> anyhow::Result<()> {
+    let sections = "limits: {credits: {by: [client], limit: 0, window: never}}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let add = |id: &str, expires: &str| {
+        let line = format!("credits add credits 5 --client acme --id {id} --expires {expires}");
+        node.run_json(&words(&line))
+    };
+    let first = add("payment", "2s")?;
+    let expires = first["expires_at"].as_str().context("no expiry")?;
+    wait::until("the expiry", TIMEOUT, async || match add("other --dry-run", expires) {
+        Ok(_) => Probe::NotYet("it is still in the future".to_owned()),
+        Err(_) => Probe::Ready(()),
+    })
+    .await?;
+    ensure!(add("payment", expires)?["repeated"] == true);
     Ok(())
 }
 

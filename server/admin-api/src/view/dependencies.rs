@@ -51,6 +51,10 @@ pub struct RunningTerms {
     pub rollover: Option<String>,
     /// The value of `metered`.
     pub metered: bool,
+    /// The window: a calendar unit, `never` for credits, or a number of seconds such as `3600s`.
+    pub window: String,
+    /// The stored names of the limits that routes charge beyond this one, with `else`.
+    pub overflow: Vec<String>,
 }
 
 /// The API keys, clients or counters that have one dependency.

@@ -37,16 +37,16 @@ pub(super) fn parse(text: &str, now: Wall) -> ApiResult<Wall> {
 /// Refuses a new top-up whose expiry has passed, or a removal of credits that were never added.
 pub(super) fn check(grant: &Grant, account: &Account, now: Wall) -> ApiResult<()> {
     let Some(expires) = grant.expires else { return Ok(()) };
-    let (earlier, time) = (account.grants(), rfc3339(expires));
-    if earlier.iter().any(|it| it.id == grant.id) {
+    if account.grant_with_id_of(grant).is_some() {
         return Ok(());
     }
+    let time = rfc3339(expires);
     if expires <= now {
         return Err(ApiError::bad_request(format!(
             "`expires` must be in the future, found {time}"
         )));
     }
-    if grant.hits < 0 && !earlier.iter().any(|it| it.expires == grant.expires) {
+    if grant.hits < 0 && !account.grants().iter().any(|it| it.expires == grant.expires) {
         return Err(ApiError::bad_request(format!(
             "no credits of this counter expire at {time}; `tollgate credits list` shows their times"
         )));

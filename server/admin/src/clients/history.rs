@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tollgate_admin_api::op;
 use tollgate_admin_api::usage_csv::{self, Reader};
 use tollgate_admin_api::view::{UsageHistory, UsageTotal};
+use tollgate_auth::LimitAttribute;
 use tollgate_config::excerpt;
 use tollgate_core::bucket::{Account, Entry, Line, Span, Terms, WindowTotal, kept_days};
 use tollgate_core::limit::Day;
@@ -228,6 +229,23 @@ impl Export<'_> {
         (ends_at_midnight || !is_latest) && (day < window.first_day || window.ends <= counter.now)
     }
 
+    /// A warning for each selected limit whose totals an export of one client cannot have.
+    fn limits_without_client(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for limit in &self.active.authorization.named {
+            let is_selected = self.query.export.name.as_ref().is_none_or(|it| limit.has_name(it));
+            let is_metered = limit.quota.is_some_and(|quota| quota.is_metered);
+            if is_selected && is_metered && !limit.is_keyed_by(&LimitAttribute::Client) {
+                warnings.push(format!(
+                    "limit `{}` does not count by `client`, so this export lacks its totals; export \
+                     all clients",
+                    limit.name
+                ));
+            }
+        }
+        warnings
+    }
+
     fn warnings(&self) -> Vec<String> {
         let cut = |name| format!("the oldest totals of `{name}` are no longer kept");
         let mut warnings: Vec<_> = self.cut.iter().map(cut).collect();
@@ -235,6 +253,9 @@ impl Export<'_> {
             let message = "totals from before feature level 16 show the client's current tier; \
                            `tollgate clients show` lists its changes";
             warnings.push(message.to_owned());
+        }
+        if self.query.export.client.is_some() {
+            warnings.extend(self.limits_without_client());
         }
         let mut metered = self
             .active

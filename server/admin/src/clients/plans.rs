@@ -47,7 +47,8 @@ impl Handle<op::Plans> for ClientHandler<'_> {
 
 impl ClientHandler<'_> {
     pub(super) fn plan_row(&self, plan: Plan) -> PlanRow {
-        let record = self.registry.get_client(&plan.client);
+        // A deleted client has its labels too.
+        let record = self.decider.snapshot().authorization.client(&plan.client);
         PlanRow {
             client: plan.client,
             key: plan.key,
@@ -57,7 +58,7 @@ impl ClientHandler<'_> {
             limits: caller::rates(&plan.quotas),
             billing_day: plan.billing_day,
             status: super::status(plan.is_suspended).to_owned(),
-            labels: record.map(|(client, _)| client.labels).unwrap_or_default(),
+            labels: record.map(|client| client.labels.clone()).unwrap_or_default(),
         }
     }
 }

@@ -64,7 +64,7 @@ const DELETE_HELP: &str = "\
 The client's API keys are revoked for good. Its JWTs and certificates are denied
 until you create the client again. To keep its access and only remove its terms,
 use `tollgate clients set`. Its credits and history stay; `tollgate counters
-purge` deletes them.
+purge` deletes them. Exports keep its last labels, so remove private ones first.
 
 Examples:
   tollgate clients delete acme --yes";

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use tollgate_admin_api::view::{Dependency, DependencyKind as Kind};
 use tollgate_auth::{Identity, KeyQuota, LimitAttribute, QuotaOverride, Renames, RouteLimit};
+use tollgate_core::limit::Overflow;
 
 pub use self::baseline::Baseline;
 use self::baseline::{CounterForm, KnownLimit, Renamed, keys_of};
@@ -34,6 +35,8 @@ pub struct Definitions {
     counted_names: BTreeMap<Arc<str>, BTreeMap<Arc<str>, LimitAttribute>>,
     /// By route and name, the limits to which a route gives its own tiers.
     route_tiers: BTreeMap<Arc<str>, BTreeMap<Arc<str>, RouteLimit>>,
+    /// The stored names of the first and the second limit of each `else` pair.
+    pairs: BTreeSet<[Arc<str>; 2]>,
     renames: Arc<Renames>,
     retired: Arc<[String]>,
     /// The IDs of the peppers.
@@ -56,7 +59,13 @@ impl Definitions {
             counted_names.entry(Arc::clone(limit.stored_name())).or_default().extend(keys.cloned());
         }
         let mut route_tiers = BTreeMap::<_, BTreeMap<_, _>>::new();
+        let mut pairs = BTreeSet::new();
         for (_, rule) in &config.routes {
+            for pair @ [first, _] in rule.limits.array_windows() {
+                if first.overflow == Overflow::First {
+                    pairs.insert(pair.each_ref().map(|limit| Arc::clone(limit.stored_name())));
+                }
+            }
             for limit in rule.limits.iter().filter(|it| !it.tiers.of_route().is_empty()) {
                 let limits = route_tiers.entry(Arc::clone(&rule.id)).or_default();
                 limits.insert(Arc::clone(&limit.name), limit.clone());
@@ -69,6 +78,7 @@ impl Definitions {
             routes: config.routes.iter().map(|(_, rule)| Arc::clone(&rule.id)).collect(),
             counted_names,
             route_tiers,
+            pairs,
             renames: Arc::clone(&config.renames),
             retired: Arc::clone(&config.retired_limits),
             peppers: config.issuing.peppers.ids().map(|id| id.to_string()).collect(),

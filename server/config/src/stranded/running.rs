@@ -1,6 +1,7 @@
 //! Says what a file would change in the running windows of durable counters.
 
 use tollgate_admin_api::view::{RunningTerms, RunningWindows};
+use tollgate_core::limit::Window;
 use tollgate_core::text::counted;
 
 use super::Definitions;
@@ -17,10 +18,17 @@ impl Definitions {
         let of_route = route.and_then(|route| self.route_tiers.get(route)?.get(&named.name));
         let own = named.quota?;
         let quota = of_route.unwrap_or(named).quota_for(&[], None, tier).unwrap_or(own);
+        let window = match own.window.name() {
+            Some(name) => name.to_owned(),
+            None => format!("{}s", own.length().unwrap_or_default().as_secs()),
+        };
+        let pairs = self.pairs.iter().filter(|[first, _]| first == named.stored_name());
         Some(RunningTerms {
             quota: (!quota.is_unlimited()).then_some(quota.limit),
             rollover: own.rollover.map(|cap| cap.to_string()),
             metered: own.is_metered,
+            window,
+            overflow: pairs.map(|[_, second]| second.to_string()).collect(),
         })
     }
 
@@ -31,10 +39,33 @@ impl Definitions {
             return Vec::new();
         };
         let old = &running.terms;
-        let windows = counted(running.count, "running window");
+        let is_credits = Some(&*old.window) == Window::ENDLESS.name();
+        let windows = counted(running.count, if is_credits { "balance" } else { "running window" });
         let mut changes = Vec::new();
         if new.quota != old.quota && !running.has_own_quota {
-            changes.push(quota_change(running, new.quota, &windows));
+            changes.push(match is_credits {
+                true => format!(
+                    "the starting credits change from {} to {} at once, also in {windows}",
+                    quota_text(old.quota),
+                    quota_text(new.quota)
+                ),
+                false => quota_change(running, new.quota, &windows),
+            });
+        }
+        if new.window != old.window {
+            changes.push(format!(
+                "the window changes from `{}` to `{}`; if the counters stay, a shorter window \
+                 follows {windows}, and carries a part of their hits",
+                old.window, new.window
+            ));
+        }
+        for second in old.overflow.iter().filter(|it| !new.overflow.contains(it)) {
+            let second = self.renames.limits.current(second);
+            changes.push(format!("`{second}` no longer pays for the hits beyond {windows}"));
+        }
+        for second in new.overflow.iter().filter(|it| !old.overflow.contains(it)) {
+            let second = self.renames.limits.current(second);
+            changes.push(format!("`{second}` pays for the hits beyond {windows} from now on"));
         }
         match (&old.rollover, &new.rollover) {
             (Some(_), None) => changes.push(format!(
@@ -62,12 +93,15 @@ impl Definitions {
     }
 }
 
+fn quota_text(quota: Option<u64>) -> String {
+    quota.map_or("unlimited".to_owned(), |it| it.to_string())
+}
+
 fn quota_change(running: &RunningWindows, new: Option<u64>, windows: &str) -> String {
-    let text = |quota: Option<u64>| quota.map_or("unlimited".to_owned(), |it| it.to_string());
     let mut change = format!(
         "the quota changes from {} to {} at once, also in {windows}",
-        text(running.terms.quota),
-        text(new)
+        quota_text(running.terms.quota),
+        quota_text(new)
     );
     if new.is_some_and(|quota| running.used_max >= quota) {
         let who = match &*running.client {
