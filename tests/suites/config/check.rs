@@ -112,6 +112,7 @@ async fn check_env_predicts_whether_limits_apply() -> anyhow::Result<()> {
             startup::loopback(&mut command);
             command.envs([("USE_STATSD", "false"), ("LOG_FORMAT", "json"), ("LOG_LEVEL", "info")]);
             command.env("RUNTIME_ROOT", dir.path()).env("RUNTIME_SUBDIRECTORY", "good");
+            command.env("HOME", dir.path());
             command.env(name, value);
             anyhow::Ok(command)
         };

@@ -82,6 +82,7 @@ impl XdsNode {
         command.arg("serve").env("CONFIG_TYPE", "GRPC_XDS_SOTW").env("LOG_FORMAT", "json");
         command.env(ADMIN_SOCKET_VARIABLE, dir.path().join("admin.sock"));
         loopback(&mut command);
+        command.env("TOLLGATE_DATA_DIR", "off");
         // The suite `drain` tests the notice; here it would only delay every stop.
         command.env("TOLLGATE_DRAIN_NOTICE", "0s");
         command.envs(variables.iter().copied());

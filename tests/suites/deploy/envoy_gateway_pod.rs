@@ -158,6 +158,7 @@ async fn admin_socket_admits_only_its_user() -> anyhow::Result<()> {
         command.env("CONFIG_TYPE", "GRPC_XDS_SOTW").env("LOG_FORMAT", "json");
         command.env("CONFIG_GRPC_XDS_SERVER_URL", ads.address().to_string());
         command.env(ADMIN_SOCKET_VARIABLE, &socket).env("TOLLGATE_DRAIN_NOTICE", "0s");
+        command.env("TOLLGATE_DATA_DIR", "off");
         loopback(&mut command);
         let node = XdsNode::ready(command, tempfile::tempdir()?).await?;
         let status = |user| {
