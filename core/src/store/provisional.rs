@@ -27,7 +27,7 @@ const FEW_DIVISOR: usize = 64;
 pub struct Rank(pub u8);
 
 impl Rank {
-    /// That of a counter which found no room among the established ones.
+    /// The rank of a counter that found no room among the established ones.
     pub const PROVISIONAL: Self = Self(u8::MAX);
 }
 

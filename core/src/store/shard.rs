@@ -237,9 +237,10 @@ impl Shard {
             let fill = fill(&outcome, quota.burst());
             let text = self.texts.insert(&text).ok_or(StoreFullError)?;
             let domain = self.domains.add(request.domain);
-            let rank = match quota.legacy.precedes_level_24 {
-                true => Rank::default(),
-                false => self.next_rank(domain, bytes),
+            let rank = if demand.may_be_provisional {
+                self.next_rank(domain, bytes)
+            } else {
+                Rank::default()
             };
             let slot = slots::Slot { key: request.key, bucket, text, domain, fill, origin };
             let at = self.put(slot, applied_quotas::stored(quota), rank);

@@ -68,7 +68,7 @@ pub struct SlotSnapshot {
     pub origin: SlotOrigin,
     /// The quota of the latest hit.
     pub quota: AppliedQuota,
-    /// Its place in the order of eviction.
+    /// The counter's place in the order of eviction.
     pub rank: Rank,
 }
 

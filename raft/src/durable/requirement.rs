@@ -14,7 +14,7 @@ pub enum DataRequirement {
     OtherDir {
         /// That directory, which still has data.
         dir: PathBuf,
-        /// The file that says so; `None` if that is where the default or another kind of node is.
+        /// The file that says so; `None` if the directory is the default one.
         mark: Option<PathBuf>,
     },
 }

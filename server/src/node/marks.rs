@@ -41,7 +41,7 @@ pub(super) fn find_requirement(config: &Config, member: Option<&str>) -> Option<
         return Some(DataRequirement::OtherDir { dir, mark });
     }
     let mark = StateDirs::from_variables(std::env::var_os).mark_of(root)?;
-    mark.exists().then_some(DataRequirement::Mark(mark))
+    if mark.exists() { Some(DataRequirement::Mark(mark)) } else { None }
 }
 
 /// Notes that the directory has data now. A host without a place for the marks can still serve.
@@ -49,12 +49,14 @@ pub(super) fn find_requirement(config: &Config, member: Option<&str>) -> Option<
 pub(super) fn leave(config: &Config, role: Role, name: &str, sources: &[PathBuf]) {
     let Some(dir) = data_dir::of_process(config, role, name) else { return };
     let Some(root) = config.data_root() else { return };
-    let member = config.cluster.as_ref().map(|_| name);
-    // Any other source may be another installation's, which goes on.
-    for other in other_dirs(config, root, member) {
-        if sources.iter().any(|source| is_same_dir(source, &other.dir)) {
-            // Nothing can start on a read-only source either.
-            let _ = write_mark(&other.dir.join(REPLACED), &dir);
+    if !sources.is_empty() {
+        let member = config.cluster.as_ref().map(|_| name);
+        // Any other source may be another installation's, which goes on.
+        for other in other_dirs(config, root, member) {
+            if sources.iter().any(|source| is_same_dir(source, &other.dir)) {
+                // Nothing can start on a read-only source either.
+                let _ = write_mark(&other.dir.join(REPLACED), &dir);
+            }
         }
     }
     let dirs = StateDirs::from_variables(std::env::var_os);
