@@ -1,11 +1,13 @@
 //! A counter's latest top-ups, so that each ID counts once and an operator can list them.
 //!
-//! Every charge shares the list and needs its size, so it is stored as varints.
+//! Every charge shares the list and needs its size, so it is stored as varints. Only the latest
+//! top-ups have names, so a new one copies the bytes of the others without decoding them.
 
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use memchr::memmem;
 use siphasher::sip::SipHasher13;
 
 use super::history::{read, write};
@@ -38,7 +40,20 @@ pub struct Grant {
 
 /// A counter's top-ups, oldest first.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Grants(Box<[u8]>);
+pub struct Grants {
+    bytes: Box<[u8]>,
+    count: usize,
+    /// The first top-up that has a name, or else the last one.
+    named: Position,
+}
+
+/// A place in a packed list, with all that is needed to read on from there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Position {
+    index: usize,
+    offset: usize,
+    previous: Numbers,
+}
 
 impl Grant {
     /// Bytes of [`Self::name`].
@@ -79,9 +94,14 @@ impl Grants {
     pub(super) fn with(earlier: Option<&Self>, grant: &Grant, count_max: usize) -> Arc<Self> {
         let mut packer = Packer::default();
         if let Some(earlier) = earlier {
-            let count = earlier.count();
+            let count = earlier.count;
             let forgotten = usize::from(count >= count_max);
-            for (at, entry) in earlier.entries().enumerate().skip(forgotten) {
+            let from = if forgotten == 0 { earlier.named } else { Position::default() };
+            packer.bytes.reserve(earlier.bytes.len() + 2 * Grant::NAME_BYTES_MAX);
+            packer.bytes.extend_from_slice(&earlier.bytes[..from.offset]);
+            packer.count = from.index;
+            packer.last = from.previous;
+            for (at, entry) in (from.index..).zip(earlier.entries(from)).skip(forgotten) {
                 if at + NAMED_MAX == count {
                     packer.push_grant(&Grant { name: Box::default(), ..entry.unpack() });
                 } else {
@@ -98,24 +118,29 @@ impl Grants {
         let hash_of_name = id_of(&new.name);
         let may_match =
             |entry: &Entry<'_>| entry.id.is_none_or(|id| id == new.id || id == hash_of_name);
-        self.entries().filter(may_match).map(|it| it.unpack()).find(|it| it.has_id_of(new))
+        // A top-up without a name has its hash in full.
+        let unnamed = &self.bytes[..self.named.offset];
+        let has_hash = |id: u64| memmem::find(unnamed, &id.to_le_bytes()).is_some();
+        let is_old = has_hash(new.id) || has_hash(hash_of_name);
+        let from = if is_old { Position::default() } else { self.named };
+        self.entries(from).filter(may_match).map(|it| it.unpack()).find(|it| it.has_id_of(new))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = Grant> {
-        self.entries().map(|entry| entry.unpack())
+        self.entries(Position::default()).map(|entry| entry.unpack())
     }
 
     pub(super) fn last(&self) -> Option<Grant> {
-        Some(self.entries().last()?.unpack())
+        Some(self.entries(self.named).last()?.unpack())
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.entries().count()
+    pub(super) const fn count(&self) -> usize {
+        self.count
     }
 
-    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
-        let mut bytes = &*self.0;
-        let mut numbers = Numbers::default();
+    fn entries(&self, from: Position) -> impl Iterator<Item = Entry<'_>> {
+        let mut bytes = &self.bytes[from.offset..];
+        let mut numbers = from.previous;
         std::iter::from_fn(move || {
             let head = read(&mut bytes)?;
             let length = (head >> FLAG_BITS) as usize;
@@ -132,8 +157,9 @@ impl Grants {
         })
     }
 
+    /// The accounted size, on which the replicas of all versions must agree.
     pub(super) const fn bytes(&self) -> usize {
-        size_of::<Self>() + self.0.len()
+        size_of::<Box<[u8]>>() + self.bytes.len()
     }
 }
 
@@ -171,7 +197,11 @@ impl Entry<'_> {
 #[derive(Default)]
 struct Packer {
     bytes: Vec<u8>,
+    count: usize,
     last: Numbers,
+    /// See [`Grants::named`]; final once `has_name` is set.
+    named: Position,
+    has_name: bool,
 }
 
 impl Packer {
@@ -190,6 +220,12 @@ impl Packer {
     }
 
     fn push(&mut self, entry: &Entry<'_>) {
+        if !self.has_name {
+            self.named =
+                Position { index: self.count, offset: self.bytes.len(), previous: self.last };
+            self.has_name = entry.length > 0;
+        }
+        self.count += 1;
         let own = entry.numbers;
         let mut since = own.at.wrapping_sub(self.last.at);
         let mut head = (entry.length as u64) << FLAG_BITS;
@@ -215,12 +251,12 @@ impl Packer {
     }
 
     fn finish(self) -> Arc<Grants> {
-        Arc::new(Grants(self.bytes.into()))
+        Arc::new(Grants { bytes: self.bytes.into(), count: self.count, named: self.named })
     }
 }
 
 /// The numbers of one top-up; `expires` is in seconds.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Numbers {
     at: u64,
     hits: i64,
@@ -252,6 +288,39 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn adding_equals_packing_anew() {
+        let count_max = NAMED_MAX + 40;
+        let mut expected = Vec::<Grant>::new();
+        let mut list = None;
+        for number in 0..400_u64 {
+            let name = if number % 7 == 0 { String::new() } else { format!("payment-{number}") };
+            let at = Wall::from_nanos(number * 1_000_003);
+            let grant = Grant {
+                id: id_of(&number.to_string()),
+                name: name.into(),
+                hits: 5,
+                at,
+                expires: None,
+            };
+            assert!(list.as_deref().and_then(|it: &Grants| it.find(&grant)).is_none());
+            let added = Grants::with(list.as_deref(), &grant, count_max);
+            if let Some(at) = expected.len().checked_sub(NAMED_MAX) {
+                expected[at].name = Box::default();
+            }
+            if expected.len() == count_max {
+                expected.remove(0);
+            }
+            expected.push(grant);
+            assert_eq!(Some(&added), Grants::new(&expected).as_ref());
+            assert_eq!(added.last().as_ref(), expected.last());
+            for known in [&expected[0], &expected[expected.len() / 2]] {
+                assert_eq!(added.find(known).as_ref(), Some(known));
+            }
+            list = Some(added);
+        }
+    }
 
     proptest! {
         #[test]
