@@ -38,6 +38,22 @@ impl Compact {
         }
     }
 
+    /// The form in which a single node saves it. Stored data depends on this layout.
+    #[inline]
+    pub(crate) const fn to_bits(self) -> u128 {
+        let [low, middle, high] = self.extra;
+        let last = u32::from_le_bytes([low, middle, high, self.kind as u8]);
+        (last as u128) << 96 | (self.low as u128) << 64 | self.at as u128
+    }
+
+    /// The inverse of [`Self::to_bits`]; `None` for an unknown algorithm.
+    pub(crate) fn from_bits(bits: u128) -> Option<Self> {
+        let [.., low, middle, high, kind] = bits.to_le_bytes();
+        let kinds = [Kind::FixedWindow, Kind::TokenBucket, Kind::LargeTokenBucket];
+        let kind = *kinds.get(usize::from(kind))?;
+        Some(Self { at: bits as u64, low: (bits >> 64) as u32, extra: [low, middle, high], kind })
+    }
+
     /// A window's hits, or a token bucket's limit.
     #[inline]
     pub(super) fn number(&self) -> u64 {

@@ -3,6 +3,7 @@
 //! A charge only marks its cell. The node collects the marked cells every second, so a counter is
 //! written once however many hits it has had.
 
+use super::packed::unpack;
 use super::shard::{Shard, ShardBounds};
 use super::shares::Shares;
 use super::snapshot::{ShardSnapshot, SlotSnapshot};
@@ -34,8 +35,13 @@ enum Mark {
 pub struct LastingBatch {
     /// The counters that no longer exist.
     pub removed: Vec<Key>,
+    /// The simple counters, which [`Self::from_packed`] reads.
+    pub packed: Vec<u8>,
+    /// The other counters.
     slots: Vec<Option<SlotSnapshot>>,
     domains: Shares,
+    /// The counters of both kinds.
+    count: usize,
 }
 
 impl Lasting {
@@ -120,7 +126,8 @@ impl Shard {
 
     /// Moves changes into `batch` until that is full, and returns whether the shard has no more.
     pub fn take_lasting_changes(&mut self, batch: &mut LastingBatch) -> bool {
-        let Some(mut lasting) = self.lasting.take() else { return true };
+        let has_changes = |it: &mut Box<Lasting>| !it.removed.is_empty() || !it.changed.is_empty();
+        let Some(mut lasting) = self.lasting.take_if(has_changes) else { return true };
         while !batch.is_full() {
             if let Some(key) = lasting.removed.pop() {
                 batch.removed.push(key);
@@ -159,14 +166,33 @@ impl LastingBatch {
 
     /// Whether it has neither counters nor removals.
     pub fn is_empty(&self) -> bool {
-        self.removed.is_empty() && self.slots.is_empty()
+        self.removed.is_empty() && self.count == 0
     }
 
     fn is_full(&self) -> bool {
-        self.removed.len() + self.slots.len() >= Self::LEN_MAX
+        self.removed.len() + self.count >= Self::LEN_MAX
     }
 
+    /// The batch of the counters in another one's [`Self::packed`]; `None` if they are damaged.
+    pub fn from_packed(mut packed: &[u8]) -> Option<Self> {
+        let mut batch = Self::default();
+        while !packed.is_empty() && !batch.is_full() {
+            batch.slots.push(Some(unpack(&mut packed, &mut batch.domains)?));
+            batch.count += 1;
+        }
+        packed.is_empty().then_some(batch)
+    }
+
+    #[inline]
     fn push(&mut self, shard: &Shard, at: u16) {
+        self.count += 1;
+        if !shard.pack(at, &mut self.packed) {
+            self.push_snapshot(shard, at);
+        }
+    }
+
+    #[inline(never)]
+    fn push_snapshot(&mut self, shard: &Shard, at: u16) {
         let (Some(slot), Some(copy)) = (shard.slots.at(at), shard.slot_snapshot(at)) else {
             return;
         };
@@ -174,7 +200,7 @@ impl LastingBatch {
         self.slots.push(Some(SlotSnapshot { domain, ..copy }));
     }
 
-    /// The counters as those of a shard at `now`.
+    /// The counters that are not packed, as those of a shard at `now`.
     pub fn into_snapshot(self, now: Now) -> ShardSnapshot {
         let empty = Shard::new(ShardBounds::default()).snapshot();
         let domains = self.domains.tags().collect();

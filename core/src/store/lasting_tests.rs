@@ -41,8 +41,11 @@ fn op(number: u64, charge: Charge) -> ChargeOp {
 
 fn apply(copy: &mut Shard, mut batch: LastingBatch, now: Now) {
     let removed = std::mem::take(&mut batch.removed);
-    let newer = Shard::from_snapshot(batch.into_snapshot(now)).unwrap();
-    assert_eq!(replace(copy, &removed, &newer, now), 0);
+    let unpacked = LastingBatch::from_packed(&batch.packed).unwrap();
+    for (removed, batch) in [(&*removed, batch), (&[], unpacked)] {
+        let newer = Shard::from_snapshot(batch.into_snapshot(now)).unwrap();
+        assert_eq!(replace(copy, removed, &newer, now), 0);
+    }
 }
 
 fn save(shard: &mut Shard, copy: &mut Shard, now: Now) {
@@ -57,6 +60,23 @@ fn save(shard: &mut Shard, copy: &mut Shard, now: Now) {
 fn running(shard: &Shard, now: Now) -> BTreeMap<Key, Bucket> {
     let live = shard.slots().filter(|slot| !slot.bucket.is_expired(now));
     live.map(|slot| (slot.key, slot.bucket.clone())).collect()
+}
+
+#[test]
+fn packed_counters_equal_their_snapshots() {
+    let mut shard = Shard::new(AMPLE);
+    shard.track_lasting();
+    // A fixed window and a token bucket.
+    for number in [1, 3] {
+        shard.charge(&op(number, Charge::Hits(2)), &[], at(0)).unwrap();
+    }
+    let mut batch = LastingBatch::default();
+    assert_eq!(shard.copy_lasting(0, &mut batch), None);
+    assert!(batch.slots.is_empty());
+    let unpacked = LastingBatch::from_packed(&batch.packed).unwrap().into_snapshot(at(0));
+    let original = shard.snapshot();
+    assert_eq!((unpacked.cells, unpacked.domains), (original.cells, original.domains));
+    assert!(LastingBatch::from_packed(&batch.packed[..batch.packed.len() - 1]).is_none());
 }
 
 #[test]

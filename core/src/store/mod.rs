@@ -21,6 +21,7 @@ mod leases;
 mod legacy;
 #[cfg(test)]
 mod limit_change_tests;
+mod packed;
 mod preview;
 mod provisional;
 mod reserve;

@@ -61,8 +61,14 @@ impl TextArena {
 
     /// The text at `at`.
     pub(super) fn at(&self, at: TextOffset) -> &str {
-        let text = self.bytes(at).map(|(length, rest)| rest.get(..length).unwrap_or_default());
-        text.and_then(|text| std::str::from_utf8(text).ok()).unwrap_or_default()
+        std::str::from_utf8(self.bytes_at(at)).unwrap_or_default()
+    }
+
+    /// The same, without a check of its encoding.
+    #[inline]
+    pub(super) fn bytes_at(&self, at: TextOffset) -> &[u8] {
+        let Some((length, rest)) = self.bytes(at) else { return &[] };
+        rest.get(..length).unwrap_or_default()
     }
 
     /// Bytes that the text at `at` takes.

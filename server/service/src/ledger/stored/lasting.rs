@@ -1,8 +1,9 @@
 //! Saves a running node's bans and long windows every second, so that they outlast a crash.
 //!
-//! Each record has its time, the keys of removed counters, and the new states of others. The last
-//! state of a counter wins. No call waits for this file, so a damaged record costs only its counters'
-//! latest hits, and never stops a start.
+//! Each record has its time, the keys of removed counters, and the new states of others: first
+//! the packed ones, and then the rest as in a snapshot. The last state of a counter wins. No call
+//! waits for this file, so a damaged record costs only its counters' latest hits, and never stops a
+//! start.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _};
 use tollgate_core::key::Key;
-use tollgate_core::store::{self, LastingBatch, ShardBounds};
+use tollgate_core::store::{self, LastingBatch, Shard, ShardBounds};
 use tollgate_core::time::{LogTime, Now, Wall};
 use tollgate_proto::log::SavedPart;
 use tollgate_raft::durable::{FileWatch, SYNC_INTERVAL, available_bytes};
@@ -215,7 +216,8 @@ impl Output {
 }
 
 fn encode(mut batch: LastingBatch, now: Now) -> Vec<u8> {
-    let mut buffer = Vec::new();
+    // With room for the rest of a record that has only packed counters.
+    let mut buffer = Vec::with_capacity(batch.packed.len() + 256);
     frames::push(&mut buffer, |record| {
         record.put_u64_le(now.log.as_nanos());
         record.put_u64_le(now.epoch.as_nanos());
@@ -224,6 +226,8 @@ fn encode(mut batch: LastingBatch, now: Now) -> Vec<u8> {
             record.put_u64_le(key.high());
             record.put_u64_le(key.low());
         }
+        record.put_u64_le(batch.packed.len() as u64);
+        record.extend_from_slice(&batch.packed);
         SavedPart::encode_shard(batch.into_snapshot(now), record);
     });
     buffer
@@ -269,9 +273,11 @@ fn read(path: &Path, bounds: ShardBounds, wall: Wall) -> io::Result<Option<(Loca
         for _ in 0..record.try_get_u64_le()? {
             removed.push(Key::from_halves(record.try_get_u64_le()?, record.try_get_u64_le()?));
         }
+        let packed = read_packed(&mut record, now)?;
         if let Some(newer) = SavedPart::decode(record).map_err(io::Error::other)?.shard {
             refused += store::replace(&mut ledger, &removed, &newer, now);
         }
+        refused += store::replace(&mut ledger, &[], &packed, now);
         Ok(())
     })?;
     if damaged_bytes > 0 {
@@ -296,6 +302,13 @@ fn read_records(path: &Path, mut visit: impl FnMut(&[u8]) -> io::Result<()>) -> 
             damaged_bytes += gap.bytes;
         }
     }
+}
+
+fn read_packed(record: &mut &[u8], now: Now) -> io::Result<Shard> {
+    let length = usize::try_from(record.try_get_u64_le()?).unwrap_or(usize::MAX);
+    let batch = record.split_off(..length).and_then(LastingBatch::from_packed);
+    let batch = batch.ok_or_else(|| io::Error::other("a record has a malformed counter"))?;
+    Shard::from_snapshot(batch.into_snapshot(now)).map_err(io::Error::other)
 }
 
 fn read_time(record: &mut &[u8]) -> io::Result<Now> {
