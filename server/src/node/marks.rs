@@ -122,8 +122,6 @@ fn other_dirs(config: &Config, root: &Path, member: Option<&str>) -> Vec<OtherDi
     for (root, mark) in roots {
         let mut candidates = vec![root.join(SINGLE_NODE_DIR), root.clone()];
         match member {
-            // A member may move from one named directory to the next, and copy from its peers.
-            Some(_) if mark.is_some() => {}
             Some(name) => candidates.insert(0, root.join(name)),
             None => candidates.extend(member_dirs(&root).into_values()),
         }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, bail, ensure};
 use tollgate_config::Config;
 use tollgate_config::state_dir::SINGLE_NODE_DIR;
 use tollgate_raft::backup::{REPLACED, RESTORED, RESTORING, SINGLE_NODE_NAME, is_restored_from};
-use tollgate_raft::durable::{DirLock, NodeIdentity, member_dirs};
+use tollgate_raft::durable::{DataRequirement, DirLock, NodeIdentity, member_dirs};
 use tollgate_raft::node::{Recovery, RecoveryTarget};
 use tollgate_reload::Role;
 use tollgate_service::ledger::StoredCounters;
@@ -151,16 +151,32 @@ fn check_other_data(config: &Config, dir: &Path) -> anyhow::Result<Option<String
     Ok(Some(format!("{found}; if it has been restored, move it away")))
 }
 
-/// An empty member may join, so a cluster checks the requirement at its bootstrap instead.
+/// An empty member may join, so a cluster checks the requirement at its bootstrap instead. But a member
+/// whose own data lies elsewhere cannot know that its peers have not left theirs behind too.
 fn check_required_data(config: &Config, dir: &Path) -> anyhow::Result<()> {
     let Some(requirement) = &config.node.requires_data else { return Ok(()) };
     // With any of these, the start reports the missing rest as damage.
     let has_data =
         ["identity", "groups/0/end", "counters/secret"].iter().any(|it| dir.join(it).exists());
-    if config.cluster.is_none() && !has_data {
-        bail!(requirement.refusal(format!("the directory {} has no data", dir.display())));
+    if has_data {
+        return Ok(());
     }
-    Ok(())
+    if config.cluster.is_some() {
+        if let DataRequirement::OtherDir { dir: other, .. } = requirement
+            && other.file_name() == dir.file_name()
+        {
+            bail!(
+                "the directory {0} has no data, but an earlier start with this configuration has \
+                 stored this member's data in {1}; undo the change of `cluster.data_dir` or of the \
+                 environment, or move {1} to {0}; to copy the data from the other members instead, \
+                 delete {1}",
+                dir.display(),
+                other.display()
+            );
+        }
+        return Ok(());
+    }
+    bail!(requirement.refusal(format!("the directory {} has no data", dir.display())))
 }
 
 fn owner(dir: &Path) -> Option<String> {

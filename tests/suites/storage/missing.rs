@@ -117,6 +117,24 @@ async fn edited_directory_strands_no_data() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn edited_directory_of_all_members_strands_no_data() -> anyhow::Result<()> {
+    let site = Site::new(Some("os"))?.with_home();
+    let processes = site.start(0).await?;
+    site.nodes[0].sell(1).await?;
+    stop(processes).await?;
+    site.edit("data_dir: data", "data_dir: other")?;
+    for (node, process) in site.nodes.iter().zip(&mut site.launch()?) {
+        let message = refusal(process).await?;
+        ensure!(message.contains(&format!("move {} to", node.data.display())), "{message}");
+    }
+    // One member copies the data from those that have moved theirs.
+    remove(&site.nodes[0].data)?;
+    remove(&site.dir.path().join("other"))?;
+    fs::rename(site.dir.path().join("data"), site.dir.path().join("other"))?;
+    site.start(1).await.map(drop)
+}
+
+#[tokio::test]
 async fn container_without_a_volume_is_refused() -> anyhow::Result<()> {
     let site = Site::new(None)?;
     // Nobody can create this directory, should the check fail.
