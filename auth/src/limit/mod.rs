@@ -52,6 +52,8 @@ pub struct RouteLimit {
     pub tiers: Tiers,
     /// The default quota; `None` if unlimited.
     pub quota: Option<Quota>,
+    /// The time zone of a calendar window.
+    pub time_zone: Option<Arc<str>>,
     /// Whether the limit only counts, and never denies.
     pub is_shadow: bool,
     /// Whether responses omit the limit.

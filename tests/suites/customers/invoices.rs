@@ -157,6 +157,8 @@ async fn lowered_quota_is_announced_and_exported() -> anyhow::Result<()> {
     };
     ensure!(notes(&file.replace("yearly: 100", "yearly: 50"))?.is_empty());
     ensure!(notes(&file.replace(", rollover: 3", ""))?.len() == 1);
+    let zoned = file.replace("window: year,", "window: year, time_zone: Asia/Tokyo,");
+    ensure!(matches!(&notes(&zoned)?[..], [note] if note.contains("`UTC` to `Asia/Tokyo`")));
     ensure!(notes(&file.replace("{name: yearly, else: overage}", "yearly"))?.len() == 1);
     ensure!(
         notes(&file.replace("window: year, metered: true, r", "window: 365d, metered: true, r"))?

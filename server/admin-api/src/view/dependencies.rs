@@ -53,6 +53,8 @@ pub struct RunningTerms {
     pub metered: bool,
     /// The window: a calendar unit, `never` for credits, or a number of seconds such as `3600s`.
     pub window: String,
+    /// The time zone of a calendar window.
+    pub time_zone: Option<String>,
     /// The stored names of the limits that routes charge beyond this one, with `else`.
     pub overflow: Vec<String>,
 }

@@ -28,6 +28,7 @@ impl Definitions {
             rollover: own.rollover.map(|cap| cap.to_string()),
             metered: own.is_metered,
             window,
+            time_zone: named.time_zone.as_deref().map(str::to_owned),
             overflow: pairs.map(|[_, second]| second.to_string()).collect(),
         })
     }
@@ -57,6 +58,14 @@ impl Definitions {
                 "the window changes from `{}` to `{}`; if the counters stay, a shorter window \
                  follows {windows}, and carries a part of their hits",
                 old.window, new.window
+            ));
+        }
+        if let (Some(old), Some(new), false) = (&old.time_zone, &new.time_zone, is_credits)
+            && old != new
+        {
+            changes.push(format!(
+                "the time zone changes from `{old}` to `{new}`, so a shorter window follows \
+                 {windows}, and carries a part of their hits"
             ));
         }
         for second in old.overflow.iter().filter(|it| !new.overflow.contains(it)) {

@@ -200,6 +200,7 @@ impl<'a> NamedLimits<'a> {
             name: name.into(),
             renames: has_renames.then(|| Arc::clone(self.renames)),
             quota: Some(quota),
+            time_zone: limit.calendar.as_ref().map(|calendar| calendar.zone().into()),
             is_shadow: limit.shadow || self.raw.ratelimit.shadow_mode,
             is_hidden: limit.is_hidden,
             exempt,
