@@ -151,6 +151,14 @@ impl Bills {
         self.0[kind as usize].by_id.get(&id)
     }
 
+    /// Whether the sender of a numbered bill has said that it is done with it. The bill may be gone,
+    /// so a call that was delayed on its way must not pay it again.
+    pub(crate) fn is_closed(&self, id: BillId) -> bool {
+        let numbered = &self.0[BillKind::Numbered as usize].by_id;
+        let latest = numbered.range(id..=BillId { sequence: u64::MAX, ..id }).next_back();
+        latest.is_some_and(|(_, bill)| bill.tag.oldest > id.sequence)
+    }
+
     /// Whether a receipt of the time `at` would still be known if it had been redeemed.
     pub(crate) fn remembers_receipts(&self, at: LogTime, now: LogTime) -> bool {
         let Table { by_age, weight, .. } = &*self.0[BillKind::Redeemed as usize];

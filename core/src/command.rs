@@ -40,7 +40,13 @@ impl Atomicity {
     /// The atomicity of a check of `plan`.
     #[inline]
     pub fn for_plan(plan: &Plan<'_>, modes: Modes) -> Self {
-        if plan.is_atomic() { Self::AllOrNone(plan.combiner(modes)) } else { Self::Independent }
+        if plan.is_atomic() {
+            Self::AllOrNone(plan.combiner(modes))
+        } else if plan.is_late {
+            Self::All
+        } else {
+            Self::Independent
+        }
     }
 
     /// Whether charges with these outcomes stay charged.

@@ -95,6 +95,8 @@ pub struct Plan<'a> {
     pub is_billed: bool,
     /// One of its quotas [is indirect](Quota::is_indirect).
     pub is_indirect: bool,
+    /// All its hits are for work that is done, so a limit that is over takes none back from others.
+    pub is_late: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -128,7 +130,8 @@ impl<'a> Plan<'a> {
     /// Whether it charges all operations or none.
     #[inline]
     pub fn is_atomic(&self) -> bool {
-        self.is_billed || self.domain.is_some_and(|domain| domain.options.atomic)
+        let is_atomic = self.is_billed || self.domain.is_some_and(|domain| domain.options.atomic);
+        is_atomic && !self.is_late
     }
 
     /// Pairs each descriptor that has a bit in `firsts` with the next one. False if their limits

@@ -1,9 +1,16 @@
 //! Keeps a request's [bill](crate::bill) in step with its charges, and refunds it at most once.
+//!
+//! The attempts of a numbered bill pay once. The stored reply to a decision ensures that too, but a
+//! retry finds none if its request has changed a little, or if a single node has restarted.
 
+use super::admission::update_hold;
 use super::{LedgerState, execute};
 use crate::bill::{BILL_CHARGES_MAX, Bill, BillId, BillKind, BillTag, Bills};
 use crate::bucket::Outcome;
-use crate::command::{Call, ChargeOp, Command, CommandError, HashSlot, Reply};
+use crate::command::{
+    Atomicity, Call, ChargeOp, Command, CommandError, HashSlot, HoldAction, HoldOp, HoldUpdate,
+    Reply,
+};
 use crate::descriptor::Charge;
 use crate::key::Key;
 use crate::store::{Part, Shards as _};
@@ -24,6 +31,12 @@ pub fn execute_billed(
             Ok(Reply::Voided(ids.iter().flat_map(|id| void(state, bills, *id)).collect()))
         }
         (command, Some(tag)) if BillKind::OPEN.contains(&tag.kind) => {
+            if bills.get(BillKind::Void, tag.id).is_some() {
+                return Err(CommandError::ReplyExpired);
+            }
+            if tag.kind == BillKind::Numbered {
+                replace_other_attempt(state, bills, tag, call)?;
+            }
             take_step(state, bills, tag, command)
         }
         (Command::RollBack { charges, charged_at }, Some(tag)) => {
@@ -33,28 +46,74 @@ pub fn execute_billed(
     }
 }
 
-/// Executes one of a request's commands, unless its proxy has given up on it.
+/// Takes back what another attempt has paid for the counters of `call`, if that is a retry or a late
+/// cost. Any other call is another request under the same number, which must not run for free.
+fn replace_other_attempt(
+    state: &mut impl LedgerState,
+    bills: &mut Bills,
+    tag: BillTag,
+    call: &Call,
+) -> Result<(), CommandError> {
+    let (holds, charges): (&[HoldOp], &[ChargeOp]) = match &call.command {
+        Command::Charge { charges, .. } => (&[], charges),
+        Command::Hold { holds, .. } => (holds, &[]),
+        Command::Admit { holds, charges, .. } => (holds, charges),
+        _ => return Ok(()),
+    };
+    let ops = holds.iter().map(|hold| &hold.op).chain(charges);
+    if ops.clone().all(|op| op.quota.legacy.precedes_level_24) {
+        return Ok(());
+    }
+    if bills.is_closed(tag.id) {
+        return Err(CommandError::ReplyExpired);
+    }
+    let is_retry = call.decision.is_some_and(|decision| decision.is_retry);
+    // A late cost can arrive after its own repeat.
+    let is_late_cost = matches!(call.command, Command::Charge { atomicity: Atomicity::All, .. })
+        || charges.iter().any(|op| op.quota.records_debt());
+    if !is_retry && !is_late_cost {
+        return Ok(());
+    }
+    if let Command::Admit { id, .. } = call.command {
+        update_hold(state, &HoldUpdate { id, action: HoldAction::Cancel });
+    }
+    let Some(bill) = bills.get(tag.kind, tag.id) else { return Ok(()) };
+    let mut repeated = Vec::new();
+    let mut others = Vec::new();
+    for (paid, at) in &*bill.charges {
+        if ops.clone().any(|op| op.key == paid.key && op.charge != Charge::Hits(0)) {
+            repeated.push((paid, *at));
+        } else {
+            others.push((paid.clone(), *at));
+        }
+    }
+    if repeated.is_empty() {
+        return Ok(());
+    }
+    refund(state, &repeated);
+    let rest = Bill { tag, at: state.now().log, charges: others.into() };
+    save(state, bills, rest);
+    Ok(())
+}
+
+/// Executes one of a request's commands, and notes on the bill what it has paid.
 fn take_step(
     state: &mut impl LedgerState,
     bills: &mut Bills,
     tag: BillTag,
     command: &Command,
 ) -> Result<Reply, CommandError> {
-    if bills.get(BillKind::Void, tag.id).is_some() {
-        return Err(CommandError::ReplyExpired);
-    }
     let reply = execute(state, command)?;
     let now = state.now();
     let mut all = bills.get(tag.kind, tag.id).map_or_else(Vec::new, |it| it.charges.to_vec());
     let before = all.len();
     match (command, &reply) {
-        (Command::Charge { charges, atomicity }, Reply::Outcomes(outcomes))
-            if atomicity.keeps(charges, outcomes) =>
-        {
-            all.extend(billed(charges, outcomes, now));
+        (Command::Charge { charges, atomicity }, Reply::Outcomes(outcomes)) => {
+            all.extend(billed(charges, outcomes, atomicity.keeps(charges, outcomes), now));
         }
         (Command::Admit { holds, charges, .. }, Reply::Held { outcomes, is_held: true, .. }) => {
-            all.extend(billed(charges, outcomes.get(holds.len()..).unwrap_or_default(), now));
+            let outcomes = outcomes.get(holds.len()..).unwrap_or_default();
+            all.extend(billed(charges, outcomes, true, now));
         }
         // A request that spans groups holds its billed hits first.
         (Command::Settle { .. }, Reply::Settled { reservation, .. }) => {
@@ -72,13 +131,21 @@ fn take_step(
     Ok(reply)
 }
 
+/// The charges that are paid for. Those of a request that is not allowed are only its debts.
 fn billed(
     charges: &[ChargeOp],
     outcomes: &[Outcome],
+    is_allowed: bool,
     now: Now,
 ) -> impl Iterator<Item = (ChargeOp, Now)> {
+    let is_paid = move |ChargeOp { quota, .. }: &ChargeOp, outcome: &Outcome| {
+        if quota.records_debt() && !quota.legacy.precedes_level_24 {
+            return quota.is_billed();
+        }
+        is_allowed && quota.bills(outcome.over)
+    };
     let spent =
-        charges.iter().zip(outcomes).enumerate().filter(|(_, (op, it))| op.quota.bills(it.over));
+        charges.iter().zip(outcomes).enumerate().filter(move |(_, (op, it))| is_paid(op, it));
     spent.map(move |(at, (op, _))| {
         let (charge, tier) =
             (Outcome::part_of(op.charge, &op.quota, at, outcomes), op.tier.clone());

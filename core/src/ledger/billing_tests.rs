@@ -1,12 +1,15 @@
 //! Voids and receipts refund a request's billed hits once, in any order.
 
+use std::collections::BTreeSet;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::fixtures::*;
 use crate::bill::{BillId, BillKind, BillTag, TABLE_WEIGHT_MAX};
 use crate::command::{
-    Atomicity, Call, ChargeOp, Combiner, Command, CommandError, GroupBounds, Reply,
+    Atomicity, Call, ChargeOp, Combiner, Command, CommandError, DecisionTag, GroupBounds, HoldOp,
+    Reply,
 };
 use crate::limit::{Quota, Storage, Unit};
 use crate::replica::fixtures::{BOUNDS, restore};
@@ -96,4 +99,66 @@ fn forgotten_receipt_is_refused() {
     assert_eq!(redeem(&mut ledger, 0), refused);
     assert_eq!(redeem(ledger.wait(LAPSED_TERM + SECOND), 39_000), refused);
     assert_eq!(ledger.counts(&op).1, 10_000);
+}
+
+/// An attempt that finds no stored reply, because each has a decision of its own.
+fn attempt(ledger: &mut Ledger, tag: BillTag, is_retry: bool, command: Command) -> Reply {
+    let session = ledger.replica.totals().calls;
+    let decision = Some(DecisionTag { session, is_retry, ..DecisionTag::default() });
+    let call = Call { bill: Some(tag), decision, ..Call::new(command) };
+    ledger.replica.apply_call(&call, ledger.replica.latest()).reply
+}
+
+proptest! {
+    #[test]
+    fn attempts_of_a_bill_pay_once(
+        steps in vec((0..6_u64, any::<bool>()), 0..40),
+        is_debt in any::<bool>(),
+    ) {
+        let mut ledger = Ledger::new();
+        let mut op = billed(3);
+        if is_debt {
+            op.quota = op.quota.with_overdraft();
+        }
+        let mut paid = BTreeSet::new();
+        for (number, is_retry) in steps {
+            let tag = tag(BillKind::Numbered, 1, number);
+            let is_retry = is_retry || !is_debt && paid.contains(&number);
+            let reply = attempt(ledger.wait(SECOND), tag, is_retry, charge(&op));
+            if is_debt || paid.len() < 3 {
+                paid.insert(number);
+            }
+            if let (false, Reply::Outcomes(outcomes)) = (is_debt, reply) {
+                prop_assert_eq!(outcomes[0].over, !paid.contains(&number));
+            }
+            prop_assert_eq!(ledger.counts(&op).1, paid.len() as u64);
+        }
+    }
+}
+
+#[test]
+fn retry_replaces_its_admission() {
+    let (mut ledger, op) = (Ledger::new(), billed(1));
+    let holds = vec![HoldOp { op, is_fixed: true, name: None }];
+    let admit = Command::Admit { id: id(1), holds, charges: Vec::new() };
+    for is_retry in [false, true, true] {
+        let reply = attempt(&mut ledger, tag(BillKind::Numbered, 1, 1), is_retry, admit.clone());
+        assert!(matches!(reply, Reply::Held { is_held: true, .. }), "{reply:?}");
+    }
+}
+
+#[test]
+fn delayed_attempt_of_a_closed_bill_pays_nothing() {
+    let (mut ledger, op) = (Ledger::new(), billed(10));
+    let first = tag(BillKind::Numbered, 1, 1);
+    attempt(&mut ledger, first, true, charge(&op));
+    attempt(
+        &mut ledger,
+        BillTag { oldest: 2, ..tag(BillKind::Numbered, 1, 2) },
+        false,
+        charge(&op),
+    );
+    let refused = attempt(&mut ledger, first, false, charge(&op));
+    assert_eq!(refused, Reply::Failed(CommandError::ReplyExpired));
+    assert_eq!(ledger.counts(&op).1, 2);
 }

@@ -31,7 +31,8 @@ pub struct LegacyRules {
     pub has_inexact_refunds: bool,
     /// Below level 24, a token bucket rounds the time of each hit up, and a full store has no
     /// provisional counters. A top-up displaces the oldest ID however young that is. A late refund
-    /// lowers a closed total, and a counter keeps only its last 13 windows and 16 events.
+    /// lowers a closed total, and a counter keeps only its last 13 windows and 16 events. A bill
+    /// lacks its debts, and can pay a counter twice.
     pub precedes_level_24: bool,
 }
 

@@ -59,6 +59,11 @@ pub struct DecideRequest {
     /// Whether the agent waits for slots, so that a request that only finds none is not yet a denial.
     #[prost(bool, tag = "19")]
     pub waits_for_slots: bool,
+    /// Instead of `descriptors`, those of a rate-limit call that got no decision. Only its billed limits
+    /// with `overdraft` are charged, and `bill` makes them count once. A node of 0.1.4 sees no
+    /// descriptors, and so charges nothing twice.
+    #[prost(message, repeated, tag = "20")]
+    pub late_descriptors: ::prost::alloc::vec::Vec<Descriptor>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {

@@ -1476,6 +1476,7 @@ pub struct Header {
     pub value: ::prost::alloc::vec::Vec<u8>,
 }
 /// Identifies a call. Its attempts count once if they also have the same token and the same request.
+/// With `is_retry`, a metered or credit limit is charged once even if the request differs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Attempt {
     /// 16 to 64 random characters, which each process chooses once and keeps secret.

@@ -14,7 +14,7 @@ use tollgate_core::time::{Monotonic, Now};
 use tollgate_raft::gateway::{self, CallError, Gateway};
 use tollgate_raft::group::{Group, GroupId, GroupSlot};
 use tollgate_raft::machine::StateView;
-use tollgate_raft::meta::{LEVEL_FLOOR, LEVEL_MAX, META_GROUP};
+use tollgate_raft::meta::{LEVEL_FLOOR, LEVEL_MAX, LEVEL_OF_SAFE_COUNTING, META_GROUP};
 use tollgate_raft::node::{ChangeError, Cluster, ClusterChange, Inspection, Settings};
 use tollgate_raft::status::ClusterStatus;
 use tollgate_service::ledger::{
@@ -228,6 +228,10 @@ impl ReplicatedStore for ReplicatedLedger {
 
     fn invites_calls(&self) -> bool {
         self.load.has_room_for_calls() && self.cluster.leads_all_groups()
+    }
+
+    fn pays_bills_once(&self) -> bool {
+        self.cluster.spec().is_none_or(|spec| spec.level() >= LEVEL_OF_SAFE_COUNTING)
     }
 
     fn voters(&self) -> u32 {

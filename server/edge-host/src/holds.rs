@@ -9,9 +9,10 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::response::ResponseSummary;
 use tollgate_edge::{AdmissionState, Completion, DecisionRequest};
 use tollgate_nodes::CallRules;
+use tollgate_proto::agent::DecideRequest;
 use tollgate_proto::edge::{RedeemRequest, RedeemResponse};
 use tollgate_service::backlog::Sender;
-use tollgate_service::decide::{Decider, Receipt};
+use tollgate_service::decide::{DecideError, Decider, Receipt};
 use tollgate_service::holds::{Hold, Holder, SettledCost, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
 
@@ -84,6 +85,10 @@ impl Sender for LedgerSender<'_> {
             return self.decider.redeem(request).await;
         };
         self.decider.called_nodes().redeem(CallRules::default(), credentials, request).await
+    }
+
+    async fn charge(&self, cost: &DecideRequest) -> Result<(), DecideError> {
+        self.decider.repeat_cost(cost).await
     }
 }
 

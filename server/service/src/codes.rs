@@ -86,7 +86,8 @@ declare_errors! {
     pub(crate) list RLS {
         /// The request is malformed, exceeds a size limit, or has no domain or no descriptors.
         RLS_BAD_REQUEST = 400 "bad_request",
-        /// A call of zero hits was denied, because its limit lacks `overdraft`. Only the log has
+        /// A rate-limit call was denied, because a late cost may follow it, and its limit lacks
+        /// `overdraft`. Only the log has
         /// this code.
         NEEDS_OVERDRAFT = 429 "needs_overdraft",
         /// Calls in flight have exhausted `bounds.max_in_flight_size`.

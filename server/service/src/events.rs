@@ -18,8 +18,8 @@ tollgate_runtime::declare_events! {
         pub(crate) ANONYMOUS_RESERVATION_REFUSED = WARN "anonymous_reservation_refused"
             [origin, number],
         /// A proxy's call could not be decided, so its request was denied: the call is oversized or
-        /// unreadable, its token is refused, it names an unknown limit, it has zero hits for a
-        /// limit without `overdraft`, or a memory bound is reached. Action: See `error`.
+        /// unreadable, its token is refused, it names an unknown limit, a late cost may follow it
+        /// on a limit without `overdraft`, or a memory bound is reached. Action: See `error`.
         pub(crate) CALL_DENIED = WARN "call_denied" [api, reason, error, number],
         /// A rate-limit call with a `hits_addend` was denied, and the limit did not record those hits.
         /// That is right for a cost that is sent before the request runs. Action: If Envoy sends it
@@ -44,7 +44,8 @@ tollgate_runtime::declare_events! {
         /// counters were redated. Action: Correct the clock that `tollgate status` warns of.
         pub(crate) CLOCK_CORRECTED = WARN "clock_corrected" [from, to, count],
         /// The costs of ended requests could be neither reported nor kept, so those requests are
-        /// charged their estimates. Action: Correct the bills from `settled` in the access log.
+        /// charged only their estimates, and a late cost of Envoy's rate-limit filter is not billed.
+        /// Action: Correct the bills from the access log.
         pub(crate) COSTS_LOST = ERROR "costs_lost" [number, error],
         /// A stopping process could not report the costs of its last requests, and has saved them.
         /// Action: Start it again with the same file within seven days.

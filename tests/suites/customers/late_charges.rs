@@ -113,6 +113,46 @@ async fn denied_cost_before_the_work_is_free() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn dropped_cost_ends_the_requests_of_one_hit() -> anyhow::Result<()> {
+    let sections = "limits: {credits: {by: [client], limit: 1000, window: never}}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let call = async |client: &str, hits: Option<u64>| {
+        let entries =
+            json!([{"key": "limit", "value": "credits"}, {"key": "client", "value": client}]);
+        let descriptors = json!([{"entries": entries, "hits_addend": hits}]);
+        let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
+        anyhow::Ok(post(node.http_addr(), "/json", &[], body).await?.status == 200)
+    };
+    let mut served = 0;
+    while served < 5 && call("a", None).await? {
+        call("a", Some(600)).await?;
+        served += 1;
+    }
+    ensure!(served == 2 && call("b", None).await?, "{served}");
+    let error = node.wait_events("call_denied", 1).await?[0]["error"].to_string();
+    ensure!(error.contains("600 hits") && error.contains("`overdraft: true`"), "{error}");
+    node.run_json(&words("credits add credits 202 --client a --id payment"))?;
+    ensure!(call("a", None).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn debt_of_one_limit_takes_no_cost_from_an_unlimited_one() -> anyhow::Result<()> {
+    let sections = "limits:
+  hourly: {by: [client], limit: 100, window: 1h, overdraft: true}
+  invoice: {by: [client], limit: 100, window: year, metered: true, overdraft: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    node.run_json(&words("clients create a --limit invoice=unlimited"))?;
+    let descriptors = ["hourly", "invoice"].map(|limit| {
+        json!({"entries": [{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]})
+    });
+    let body = json!({"domain": "tollgate", "descriptors": descriptors, "hits_addend": 600});
+    ensure!(post(node.http_addr(), "/json", &[], body.to_string()).await?.status == 429);
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 600);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rules_of_any_kind_run_out_or_deny() -> anyhow::Result<()> {
     let rules = "domain: llm

@@ -11,6 +11,7 @@ mod plans;
 pub(crate) mod receiver;
 mod records;
 mod renames;
+mod repeats;
 mod reports;
 mod single_node;
 mod stranded;

@@ -104,8 +104,25 @@ fn error_response(error: DecideError) -> DecideResponse {
     }
 }
 
-/// Decides a request of an agent that has the credential `own`.
+/// Answers a request of an agent that has the credential `own`.
 async fn decide(
+    api: &DecisionApi,
+    own: Option<&HeaderValue>,
+    message: &DecideRequest,
+) -> Result<DecideResponse, Status> {
+    if message.late_descriptors.is_empty() {
+        return decide_call(api, own, message).await;
+    }
+    entries(&api.shared.bounds, &message.domain, &message.late_descriptors)
+        .ok_or_else(malformed)?;
+    Ok(match Box::pin(api.shared.decider.repeat_cost(message)).await {
+        Ok(()) => DecideResponse { allowed: true, ..DecideResponse::default() },
+        Err(error) => error_response(error),
+    })
+}
+
+/// Decides a call that an agent passes on.
+async fn decide_call(
     api: &DecisionApi,
     own: Option<&HeaderValue>,
     message: &DecideRequest,
@@ -218,7 +235,7 @@ impl StreamCheck for DecideRequest {
     const IN_FLIGHT_MAX: usize = <Self as StreamCall>::IN_FLIGHT_MAX;
 
     fn decision_count(&self) -> usize {
-        self.descriptors.len()
+        self.descriptors.len() + self.late_descriptors.len()
     }
 
     fn bytes(&self) -> usize {

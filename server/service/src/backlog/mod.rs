@@ -1,8 +1,9 @@
-//! Keeps the ends and refunds of requests that the ledger has not taken yet, until it does.
+//! Keeps the ends, late costs and refunds of requests that the ledger has not taken yet, until it does.
 //!
 //! The ledger takes each once, so sending it again is safe. A process that stops during an outage
 //! leaves its backlog in a file for the next one.
 
+mod late_costs;
 mod open_bills;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,8 +18,9 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-use tollgate_core::bill::BillId;
+use tollgate_core::bill::{BillId, BillTag};
 use tollgate_core::command::{HoldUpdate, UpdateResult};
+use tollgate_proto::agent::DecideRequest;
 use tollgate_proto::edge::{HoldUpdates, RedeemRequest, RedeemResponse};
 use tollgate_proto::log::UPDATES_MAX;
 use tollgate_raft::durable::write_atomic;
@@ -27,12 +29,13 @@ use tollgate_runtime::log_throttle::LogThrottle;
 pub use self::open_bills::BillGuard;
 use self::open_bills::OpenBills;
 use crate::events::{self, log};
+use crate::ledger::DecideError;
 
 /// Ends that may wait. An outage admits no request, so this is more than can be running.
 const ENDS_MAX: usize = 1 << 18;
 
-/// Bytes of the receipts that may wait: about 50,000.
-const REFUND_BYTES_MAX: usize = 16 << 20;
+/// Bytes of the receipts and late costs that may wait: about 50,000 receipts, or 150,000 costs.
+const BYTES_MAX: usize = 16 << 20;
 
 /// More than the file of a full backlog.
 const FILE_BYTES_MAX: u64 = 512 << 20;
@@ -55,6 +58,9 @@ pub trait Sender {
 
     /// Sends a receipt, or bills to void.
     fn redeem(&self, request: &RedeemRequest) -> impl Future<Output = RedeemResponse>;
+
+    /// Repeats a late cost.
+    fn charge(&self, cost: &DecideRequest) -> impl Future<Output = Result<(), DecideError>>;
 }
 
 /// The waiting ends and refunds of one process.
@@ -62,7 +68,9 @@ pub trait Sender {
 pub struct Backlog {
     ends: Mutex<VecDeque<HoldUpdate>>,
     refunds: Mutex<VecDeque<String>>,
-    refund_bytes: AtomicUsize,
+    costs: Mutex<VecDeque<DecideRequest>>,
+    /// Of `refunds` and `costs`.
+    bytes: AtomicUsize,
     voids: Mutex<VecDeque<BillId>>,
     bills: OpenBills,
     wake: Notify,
@@ -79,6 +87,8 @@ struct Saved {
     receipts: Vec<String>,
     #[prost(message, required, tag = "3")]
     voids: RedeemRequest,
+    #[prost(message, repeated, tag = "4")]
+    costs: Vec<DecideRequest>,
 }
 
 impl Backlog {
@@ -96,12 +106,32 @@ impl Backlog {
     /// Adds the receipt of a request that reached no upstream.
     pub(crate) fn push_refund(&self, receipt: String) {
         let mut refunds = self.refunds.lock();
-        if refunds.len() >= ENDS_MAX || self.refund_bytes.load(Relaxed) >= REFUND_BYTES_MAX {
+        if refunds.len() >= ENDS_MAX || self.bytes.load(Relaxed) >= BYTES_MAX {
             return self.report_failed_refund();
         }
-        self.refund_bytes.fetch_add(receipt.len(), Relaxed);
+        self.bytes.fetch_add(receipt.len(), Relaxed);
         refunds.push_back(receipt);
         self.wake.notify_one();
+    }
+
+    /// Adds a late cost that got no decision.
+    fn push_cost(&self, cost: DecideRequest) {
+        if self.bytes.load(Relaxed) >= BYTES_MAX {
+            self.close_bill(&cost);
+            if let Some(number) = self.losses.count() {
+                report_loss(number, &io::Error::other("too many are waiting"));
+            }
+            return;
+        }
+        self.bytes.fetch_add(cost.encoded_len(), Relaxed);
+        self.costs.lock().push_back(cost);
+        self.wake.notify_one();
+    }
+
+    fn close_bill(&self, cost: &DecideRequest) {
+        if let Some(id) = bill_of(cost) {
+            self.bills.close(id);
+        }
     }
 
     /// Adds the bill of a request that got no decision.
@@ -140,9 +170,12 @@ impl Backlog {
         let ends: BTreeMap<_, _> = self.ends.lock().drain(..).map(|end| (end.id, end)).collect();
         let receipts: BTreeSet<_> = self.refunds.lock().drain(..).collect();
         let voids = void_request(&self.voids.lock().drain(..).collect::<BTreeSet<_>>());
-        let number = ends.len() + receipts.len() + voids.bills.len();
+        let costs: BTreeMap<_, _> =
+            self.costs.lock().drain(..).map(|it| (bill_of(&it), it)).collect();
+        let costs = Vec::from_iter(costs.into_values());
+        let number = ends.len() + receipts.len() + voids.bills.len() + costs.len();
         let ends = Vec::from_iter(ends.into_values()).chunks(UPDATES_MAX).map(Into::into).collect();
-        match save(file, &Saved { ends, receipts: Vec::from_iter(receipts), voids }) {
+        match save(file, &Saved { ends, receipts: Vec::from_iter(receipts), voids, costs }) {
             Ok(file) => log!(
                 events::COSTS_SAVED,
                 number,
@@ -169,18 +202,47 @@ impl Backlog {
         let void = async |batch: &[BillId]| {
             vec![!sender.redeem(&void_request(batch)).await.is_pending; batch.len()]
         };
-        while self.ends.lock().len() + self.refunds.lock().len() + self.voids.lock().len() > 0 {
-            let (ends, refunds, voids) = tokio::join!(
+        let charge = async |batch: &[DecideRequest]| {
+            join_all(batch.iter().map(|cost| self.charge(sender, cost))).await
+        };
+        while !self.is_empty() {
+            let (ends, refunds, voids, costs) = tokio::join!(
                 send_first(&self.ends, &end),
                 send_first(&self.refunds, &redeem),
-                send_first(&self.voids, &void)
+                send_first(&self.voids, &void),
+                send_first(&self.costs, &charge)
             );
-            self.refund_bytes.fetch_sub(refunds.iter().map(String::len).sum(), Relaxed);
+            self.bytes.fetch_sub(refunds.iter().map(String::len).sum(), Relaxed);
             voids.iter().for_each(|id| self.bills.close(*id));
-            if ends.is_empty() && refunds.is_empty() && voids.is_empty() {
+            for cost in &costs {
+                self.bytes.fetch_sub(cost.encoded_len(), Relaxed);
+                self.close_bill(cost);
+            }
+            if ends.is_empty() && refunds.is_empty() && voids.is_empty() && costs.is_empty() {
                 sleep(RETRY_INTERVAL).await;
             }
         }
+    }
+
+    fn is_empty(&self) -> bool {
+        // Each lock is released before the next is taken.
+        let mut waiting = self.ends.lock().len();
+        waiting += self.refunds.lock().len();
+        waiting += self.voids.lock().len();
+        waiting += self.costs.lock().len();
+        waiting == 0
+    }
+
+    /// Returns whether the cost needs no further attempt.
+    async fn charge(&self, sender: &impl Sender, cost: &DecideRequest) -> bool {
+        let Err(error) = sender.charge(cost).await else { return true };
+        if error.may_pass() {
+            return false;
+        }
+        if let Some(number) = self.losses.count() {
+            report_loss(number, &io::Error::other(error));
+        }
+        true
     }
 
     /// Returns whether the receipt needs no further attempt.
@@ -203,7 +265,7 @@ impl Backlog {
             if crc32fast::hash(content).to_le_bytes() != *sum {
                 return Err(io::Error::other("the file is damaged"));
             }
-            let Saved { ends, receipts, voids } = Saved::decode(content)?;
+            let Saved { ends, receipts, voids, costs } = Saved::decode(content)?;
             for batch in ends {
                 Vec::try_from(batch)
                     .map_err(io::Error::other)?
@@ -212,6 +274,7 @@ impl Backlog {
             }
             receipts.into_iter().for_each(|receipt| self.push_refund(receipt));
             voids.bills.into_iter().for_each(|id| self.push_void(id.into()));
+            costs.into_iter().for_each(|cost| self.push_cost(cost));
             Ok(())
         };
         let exists = path.exists();
@@ -251,6 +314,11 @@ async fn send_first<T: Clone>(
     done
 }
 
+fn bill_of(cost: &DecideRequest) -> Option<BillId> {
+    let tag = BillTag::try_from(cost.bill?).ok()?;
+    Some(tag.id)
+}
+
 fn void_request<'a>(ids: impl IntoIterator<Item = &'a BillId>) -> RedeemRequest {
     let bills = ids.into_iter().map(|id| (*id).into()).collect();
     RedeemRequest { bills, ..RedeemRequest::default() }
@@ -272,69 +340,9 @@ fn report_loss(number: u64, error: &io::Error) {
         events::COSTS_LOST,
         number,
         %error,
-        "cannot keep the costs of ended requests, so they are charged their estimates"
+        "cannot keep the costs of ended requests, so they are charged only their estimates, if they have any"
     );
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use tollgate_core::command::{FinalCost, HoldAction};
-    use tollgate_core::key::ReservationId;
-
-    use super::*;
-
-    #[derive(Default)]
-    struct Ledger {
-        is_up: bool,
-        ends: Mutex<Vec<HoldUpdate>>,
-        refunds: Mutex<Vec<RedeemRequest>>,
-    }
-
-    impl Sender for Ledger {
-        async fn update_holds(&self, ends: Vec<HoldUpdate>) -> Vec<UpdateResult> {
-            self.ends.lock().extend_from_slice(&ends);
-            vec![UpdateResult::Applied(Vec::new()); if self.is_up { ends.len() } else { 0 }]
-        }
-
-        async fn redeem(&self, request: &RedeemRequest) -> RedeemResponse {
-            self.refunds.lock().push(request.clone());
-            RedeemResponse { refunded: self.is_up, is_pending: !self.is_up }
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn ends_outlast_an_outage_and_a_restart() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("costs");
-        let end = |number| HoldUpdate {
-            id: ReservationId::from_halves(number, 0),
-            action: HoldAction::Settle(vec![FinalCost::measured("tokens", number)]),
-        };
-        let new = || Arc::new(Backlog::default());
-        let (first, outage) = (new(), Ledger::default());
-        first.push_refund("receipt".to_owned());
-        let bill = first.open_bill(None).tag().id;
-        (0..2_000).for_each(|number| first.push(end(number)));
-        timeout(Duration::from_secs(60), first.run(Some(&file), &outage)).await.unwrap_err();
-        first.stop(Some(&file), &outage).await;
-
-        let ledger = Ledger { is_up: true, ..Ledger::default() };
-        timeout(Duration::from_secs(60), new().run(Some(&file), &ledger)).await.unwrap_err();
-        let receipt = RedeemRequest { receipt: "receipt".into(), ..RedeemRequest::default() };
-        assert_eq!(*ledger.refunds.lock(), [receipt, void_request(&[bill])]);
-        assert_eq!(*ledger.ends.lock(), Vec::from_iter((0..2_000).map(end)));
-        assert!(!file.exists());
-    }
-
-    #[tokio::test]
-    async fn bill_stays_open_until_its_void_is_taken() {
-        let backlog = Arc::new(Backlog::default());
-        backlog.open_bill(None).close();
-        drop(backlog.open_bill(None));
-        assert_eq!(backlog.open_bill(None).tag().oldest, 2);
-        backlog.flush(&Ledger { is_up: true, ..Ledger::default() }).await;
-        assert_eq!(backlog.open_bill(None).tag().oldest, 4);
-    }
-}
+mod tests;

@@ -30,7 +30,7 @@ impl Default for OpenBills {
 }
 
 impl OpenBills {
-    fn open(&self) -> BillTag {
+    pub(super) fn open(&self) -> BillTag {
         let (sequence, open) = &mut *self.sequences.lock();
         *sequence += 1;
         open.insert(*sequence);

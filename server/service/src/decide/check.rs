@@ -94,9 +94,19 @@ impl Decider {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
         let may_overdraw = options.may_overdraw;
+        if plan.is_billed
+            && may_overdraw
+            && !names_cost(request)
+            && self.dropped_costs.find(&plan).is_some()
+        {
+            out_of_line(|| self.deny_after_dropped_cost(&mut plan, &options)).await;
+        }
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
             _ if needs_reservation(&plan) => Err(DecideError::NeedsReservation),
+            _ if self.answers_for_cost(request, &plan, &options) => {
+                out_of_line(|| self.charge_or_keep(request, &plan, active, options)).await
+            }
             Backend::Local(_) | Backend::Replicated(_) if request.has_refund_or_override() => {
                 out_of_line(|| self.charge_guarded(request, &plan, active, options)).await
             }
@@ -132,6 +142,7 @@ impl Decider {
             self.reporter.count(&plan, &charged, active);
             if may_overdraw && names_cost(request) {
                 self.reporter.count_dropped(&plan, &charged, active);
+                self.dropped_costs.note(&plan, &charged);
             }
             self.reporter.observe_charged(observation, request, &plan, &charged);
         }
@@ -155,7 +166,7 @@ impl Decider {
         permissions::guard(request, plan, credential.as_deref(), charge).await
     }
 
-    fn charge_local<'a>(
+    pub(super) fn charge_local<'a>(
         &self,
         local: &LocalLedger,
         plan: &Plan<'a>,
@@ -220,7 +231,7 @@ impl Decider {
         })
     }
 
-    async fn charge_replicated<'a>(
+    pub(super) async fn charge_replicated<'a>(
         &self,
         plan: &Plan<'a>,
         active: &ActiveConfig,
@@ -308,6 +319,8 @@ impl Decider {
             }
             // An unknown domain or limit has no `on_unavailable`, and may exist at the nodes.
             Err(error) if plan.domain.is_none() || has_unknown_limit(request, plan) => Err(error),
+            // Whoever has numbered the call must learn that it has not counted.
+            Err(error) if options.bill.is_some() && !options.is_route => Err(error),
             Err(error) => {
                 let id = hold.and_then(|hold| hold.left_to_sender(options.decision, error));
                 Ok((self.fall_back(plan, active, error, false)?, id))

@@ -6,7 +6,8 @@
 //!
 //! The protocol does not tell the two apart, so the limit's `overdraft` must. A proxy that reports
 //! costs afterwards asks for each request with zero hits. A limit without the setting denies that
-//! call, so that nothing is served whose cost it would drop.
+//! call, so that nothing is served whose cost it would drop. `dropped_costs.rs` deals with a proxy
+//! that asks with one hit.
 
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft};
@@ -21,6 +22,19 @@ use crate::snapshot::{ActiveConfig, RecordUse};
 #[inline]
 pub(super) fn names_cost(request: &Request<'_>) -> bool {
     request.hits_addend > 1 || request.descriptors.iter().any(|it| it.charge.is_some())
+}
+
+/// Whether the operation has hits for a bill, which count whatever the verdict is.
+pub(super) fn is_late_cost(operation: &Operation<'_>) -> bool {
+    operation.quota.is_billed() && has_hits(operation) && has_overdraft(operation)
+}
+
+const fn has_hits(operation: &Operation<'_>) -> bool {
+    matches!(operation.charge, Charge::Hits(1..))
+}
+
+fn has_overdraft(operation: &Operation<'_>) -> bool {
+    operation.limit.is_some_and(|limit| limit.overdraft == Overdraft::All)
 }
 
 impl Decider {
@@ -38,7 +52,7 @@ impl Decider {
             && !active.responses.modes.shadow
             && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
         {
-            self.log_missing_overdraft(limit, source);
+            self.log_missing_overdraft(limit, "got `hits_addend: 0`", source);
             plan.deny_all();
             return;
         }
@@ -49,19 +63,28 @@ impl Decider {
             allow_overdraft(&mut own);
             for (at, operation) in own.operations.into_iter().enumerate() {
                 let is_barred = plan.operations.get(at).is_some_and(ActiveConfig::is_barred);
-                if is_barred && operation.quota.records_debt() {
+                if is_barred && (operation.quota.records_debt() || is_late_cost(&operation)) {
                     plan.operations.push(operation);
                 }
             }
         }
+        // An unlimited quota records no debt, so a denial by another limit would take its cost back.
+        plan.is_late = names_cost(request)
+            && plan.operations.iter().any(is_late_cost)
+            && plan.operations.iter().all(|it| has_overdraft(it) || ActiveConfig::is_barred(it));
     }
 
     #[cold]
-    fn log_missing_overdraft(&self, limit: &Limit, source: Option<&CallSource>) {
+    pub(super) fn log_missing_overdraft(
+        &self,
+        limit: &Limit,
+        finding: &str,
+        source: Option<&CallSource>,
+    ) {
         let Some(source) = source else { return };
         let mode = if limit.mode == Mode::Exact { "" } else { " and `mode: exact`" };
         let mistake = format!(
-            "limit `{}` got `hits_addend: 0`, and does not say what a denied cost is; write \
+            "limit `{}` {finding}, and does not say what a denied cost is; write \
              `overdraft: true`{mode} if costs follow their requests, as with \
              `apply_on_stream_done`, or `overdraft: false` if they precede them",
             limit.path
@@ -91,12 +114,11 @@ fn limit_that_needs_overdraft<'a>(operation: &Operation<'a>) -> Option<&'a Limit
 fn allow_overdraft(plan: &mut Plan<'_>) {
     for operation in &mut plan.operations {
         let is_month = operation.quota.counts_refused_by_debt();
-        let has_hits = matches!(operation.charge, Charge::Hits(1..));
-        if operation.limit.is_some_and(|limit| limit.overdraft == Overdraft::All) {
+        if has_overdraft(operation) {
             operation.quota = operation.quota.with_overdraft();
             // No cached denial may answer for a real debt.
             operation.quota.counts_refused &= !is_month;
-        } else if is_month && !operation.is_named() && has_hits {
+        } else if is_month && !operation.is_named() && has_hits(operation) {
             // A rule's calendar month counts denied hits, as in envoyproxy/ratelimit.
             operation.quota = operation.quota.with_overdraft();
         }

@@ -10,6 +10,7 @@ pub(crate) mod audit_counter;
 mod call_options;
 mod check;
 mod clock_repair;
+mod dropped_costs;
 mod durable_room;
 mod late_costs;
 mod origins;
@@ -17,6 +18,7 @@ mod permissions;
 mod preview;
 mod receipt;
 mod refund;
+mod repeated_costs;
 mod reporter;
 mod reserve;
 mod settle;
@@ -45,6 +47,7 @@ pub use self::call_options::CallOptions;
 use self::check::ChargeResult;
 pub use self::check::CheckResult;
 pub use self::clock_repair::ClockRepair;
+use self::dropped_costs::DroppedCosts;
 use self::durable_room::DurableRoom;
 use self::origins::OriginLimiter;
 pub use self::permissions::Credential;
@@ -83,6 +86,7 @@ pub struct Decider {
     backlog: Arc<Backlog>,
     slot_queue: SlotQueue,
     refusals: RefusalLog,
+    dropped_costs: DroppedCosts,
 }
 
 impl Decider {
@@ -144,6 +148,7 @@ impl Decider {
             called_nodes,
             backlog: Arc::default(),
             refusals: RefusalLog::default(),
+            dropped_costs: DroppedCosts::default(),
             agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),

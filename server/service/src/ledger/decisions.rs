@@ -33,15 +33,16 @@ impl LocalDecisions {
         self.restarted_at.filter(|at| now.log.since(at.log) < DECISION_TIME_MAX)
     }
 
-    /// Returns the reply to an earlier attempt, or runs `execute`.
+    /// Returns the reply to an earlier attempt, or runs `execute`. After a restart, it refuses a retry
+    /// that `may_pay_twice`, because no numbered bill shows what its first attempt has paid.
     pub(crate) fn once(
         &self,
         tag: DecisionTag,
-        is_billed: bool,
+        may_pay_twice: bool,
         now: Now,
         execute: impl FnOnce() -> Result<LedgerReply, LedgerError>,
     ) -> Result<LedgerReply, LedgerError> {
-        let may_be_billed = tag.is_retry && is_billed && self.recent_restart(now).is_some();
+        let may_be_billed = tag.is_retry && may_pay_twice && self.recent_restart(now).is_some();
         let execute = || if may_be_billed { Err(LedgerError::TimedOut) } else { execute() };
         let mut failure = None;
         let result =

@@ -131,6 +131,11 @@ impl DecideError {
             )
     }
 
+    /// Whether the same call can succeed later, when an outage has ended or an operator has acted.
+    pub(crate) fn may_pass(self) -> bool {
+        self.is_outage() || self == Self::AgentRefused
+    }
+
     /// Whether something may have been executed, as far as the error alone can tell.
     pub fn may_be_executed(self) -> bool {
         codes::may_be_executed(self.error_code())

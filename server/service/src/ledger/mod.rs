@@ -22,8 +22,10 @@ mod replicated;
 mod stored;
 mod transaction;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use tollgate_core::bill::BillKind;
 use tollgate_core::command::{Call, Command, HoldOp, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
 use tollgate_core::store::ShardBounds;
@@ -146,14 +148,14 @@ impl Ledger {
         call: &Call,
     ) -> Result<LedgerReply, LedgerError> {
         let clock = || self.local_now();
-        let execute = || {
+        let execute = |call: &Call| {
             if call.uses_bills() {
                 local.execute_billed(call, &clock)
             } else {
                 local.execute(&call.command, &clock)
             }
         };
-        let Some(mut tag) = call.decision else { return execute() };
+        let Some(mut tag) = call.decision else { return execute(call) };
         let now = clock();
         if let Some(bill) = call.bill
             && let Some(restart) = self.decisions.recent_restart(now)
@@ -162,9 +164,19 @@ impl Ledger {
             let bills = local.bills.lock();
             tag.is_retry |= bills.get(bill.kind, bill.id).is_some_and(|it| it.at < restart.log);
         }
-        let is_billed = matches!(&call.command, Command::Charge { charges, .. }
-            if charges.iter().any(|op| op.quota.is_billed()));
-        self.decisions.once(tag, call.bill.is_some() || is_billed, now, execute)
+        let may_pay_twice = match (call.bill, &call.command) {
+            (Some(bill), _) => bill.kind != BillKind::Numbered,
+            (None, Command::Charge { charges, .. }) => {
+                charges.iter().any(|op| op.quota.is_billed())
+            }
+            (None, _) => false,
+        };
+        let call = if call.decision == Some(tag) {
+            Cow::Borrowed(call)
+        } else {
+            Cow::Owned(Call { decision: Some(tag), ..call.clone() })
+        };
+        self.decisions.once(tag, may_pay_twice, now, || execute(&call))
     }
 
     /// A unique id for a reservation of these holds.
@@ -194,6 +206,14 @@ impl Ledger {
     /// Whether this process is a member of a cluster.
     pub const fn is_replicated(&self) -> bool {
         matches!(self.backend, Backend::Replicated(_))
+    }
+
+    /// Whether a numbered bill pays each counter once, which a cluster does from feature level 24.
+    pub(crate) fn pays_bills_once(&self) -> bool {
+        match &self.backend {
+            Backend::Local(_) | Backend::Agent(_) => true,
+            Backend::Replicated(store) => store.pays_bills_once(),
+        }
     }
 
     /// The time of a command executed now, as far as this process knows it.

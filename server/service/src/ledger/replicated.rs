@@ -32,6 +32,11 @@ pub trait ReplicatedStore: Send + Sync {
     /// The ledger's time, as far as this node knows it.
     fn now(&self) -> Now;
 
+    /// Whether the feature level lets a numbered bill pay each counter once.
+    fn pays_bills_once(&self) -> bool {
+        true
+    }
+
     /// The members' clocks.
     fn clock(&self) -> Option<&dyn ReplicatedClock> {
         None

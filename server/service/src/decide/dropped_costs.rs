@@ -1,0 +1,91 @@
+//! Stops serving a counter for free after a billed limit without `overdraft` has dropped a cost.
+//!
+//! If each request asks with one hit and reports its cost afterwards, the costs that do not fit are
+//! dropped, and the rest of the budget buys a whole request for each hit. But the same calls could be
+//! cheap and dear requests that pay beforehand, so the cost must not be billed either. Until it would
+//! fit, the counter therefore denies the calls that name no cost, and the log names the setting.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, Reply};
+use tollgate_core::descriptor::Charge;
+use tollgate_core::key::Key;
+use tollgate_core::limit::Overdraft;
+use tollgate_core::plan::{Operation, Plan};
+
+use super::check::ChargeResult;
+use super::{CallOptions, Decider};
+
+/// Counters that are remembered. One that is forgotten drops one more cost.
+const COUNTERS_MAX: usize = 65_536;
+
+/// The hits of each counter's last dropped cost, as far as this process has seen them.
+#[derive(Default)]
+pub(super) struct DroppedCosts(Mutex<HashMap<Key, u64>>);
+
+impl DroppedCosts {
+    /// Notes the costs that a rate-limit call has named, and that did not fit.
+    pub(super) fn note(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>) {
+        for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
+            let Charge::Hits(hits @ 1..) = operation.charge else { continue };
+            if !outcome.over || !may_drop_from_bill(operation) {
+                continue;
+            }
+            // The next window must end the denial, also if the cost is more than a whole quota.
+            let quota = &operation.quota;
+            let needed = if quota.window.is_endless() { hits } else { hits.min(quota.burst()) };
+            let mut all = self.0.lock();
+            if all.len() >= COUNTERS_MAX {
+                all.clear();
+            }
+            all.insert(operation.key, needed);
+        }
+    }
+
+    /// The first operation whose counter has dropped a cost, and the hits of that cost.
+    pub(super) fn find(&self, plan: &Plan<'_>) -> Option<(usize, u64)> {
+        for (at, operation) in plan.operations.iter().enumerate() {
+            if may_drop_from_bill(operation)
+                && let Some(hits) = self.0.lock().get(&operation.key)
+            {
+                return Some((at, *hits));
+            }
+        }
+        None
+    }
+}
+
+impl Decider {
+    /// Denies a call that names no cost, if a dropped cost still does not fit one of its counters.
+    pub(super) async fn deny_after_dropped_cost(&self, plan: &mut Plan<'_>, options: &CallOptions) {
+        while let Some((at, hits)) = self.dropped_costs.find(plan) {
+            let operation = &plan.operations[at];
+            let cost =
+                ChargeOp { charge: Charge::Hits(hits), ..operation.to_charge_op(self.secret()) };
+            let preview =
+                Command::Preview { charges: vec![cost], atomicity: Atomicity::Independent };
+            let reply = self.ledger.execute(Call::new(preview), options.deadline).await;
+            // The call itself meets the same outage.
+            let Ok(Reply::Previewed { outcomes, .. }) = reply.map(|it| it.reply) else { return };
+            if let Some(limit) = operation.limit
+                && outcomes.iter().any(|it| it.over)
+            {
+                let finding = format!("has dropped a cost of {hits} hits");
+                self.log_missing_overdraft(limit, &finding, options.source.as_ref());
+                plan.deny_all();
+                return;
+            }
+            self.dropped_costs.0.lock().remove(&operation.key);
+        }
+    }
+}
+
+fn may_drop_from_bill(operation: &Operation<'_>) -> bool {
+    let Some(limit) = operation.limit else { return false };
+    let quota = &operation.quota;
+    limit.overdraft == Overdraft::Commits
+        && !limit.shadow
+        && quota.is_billed()
+        && !quota.overdraws()
+}
