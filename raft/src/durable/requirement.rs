@@ -17,6 +17,13 @@ pub enum DataRequirement {
         /// The file that says so; `None` if the directory is the default one.
         mark: Option<PathBuf>,
     },
+    /// The same, but that directory has no data now, as if its volume were not mounted.
+    LostDir {
+        /// That directory.
+        dir: PathBuf,
+        /// The file that names it.
+        mark: PathBuf,
+    },
 }
 
 impl DataRequirement {
@@ -33,6 +40,13 @@ impl DataRequirement {
                 "{finding}, but an earlier start has stored data there; {ways_back}; to start \
                  empty, delete each node's mark, here with `rm {}`, and start all of them again \
                  (for containers, see docs/operations/data.md#a-missing-directory)",
+                mark.display()
+            ),
+            Self::LostDir { dir, mark } => format!(
+                "{finding}, but an earlier start with this configuration has stored data in {}, \
+                 which is gone; {ways_back}; to start empty, delete each node's mark, here with \
+                 `rm {}`, and start all of them again",
+                dir.display(),
                 mark.display()
             ),
             Self::OtherDir { dir, mark } => {

@@ -40,8 +40,16 @@ pub(super) fn find_requirement(config: &Config, member: Option<&str>) -> Option<
     if let Some(OtherDir { dir, mark }) = other_dirs(config, root, member).into_iter().next() {
         return Some(DataRequirement::OtherDir { dir, mark });
     }
-    let mark = StateDirs::from_variables(std::env::var_os).mark_of(root)?;
-    if mark.exists() { Some(DataRequirement::Mark(mark)) } else { None }
+    let dirs = StateDirs::from_variables(std::env::var_os);
+    let mark = dirs.mark_of(root)?;
+    if mark.exists() {
+        return Some(DataRequirement::Mark(mark));
+    }
+    let mark = dirs.mark_of(config.file.as_deref()?)?;
+    let dir = read_mark(&mark)?;
+    // An operator who has deleted that directory's own mark has given its data up.
+    let is_expected = dirs.mark_of(&dir)?.exists();
+    if is_expected { Some(DataRequirement::LostDir { dir, mark }) } else { None }
 }
 
 /// Notes that the directory has data now. A host without a place for the marks can still serve.

@@ -169,7 +169,7 @@ fn check_required_data(config: &Config, dir: &Path) -> anyhow::Result<()> {
                 "the directory {0} has no data, but an earlier start with this configuration has \
                  stored this member's data in {1}; undo the change of `cluster.data_dir` or of the \
                  environment, or move {1} to {0}; to copy the data from the other members instead, \
-                 delete {1}",
+                 move {1} away, on one member at a time",
                 dir.display(),
                 other.display()
             );

@@ -127,10 +127,14 @@ async fn edited_directory_of_all_members_strands_no_data() -> anyhow::Result<()>
         let message = refusal(process).await?;
         ensure!(message.contains(&format!("move {} to", node.data.display())), "{message}");
     }
+    fs::rename(site.dir.path().join("data"), site.dir.path().join("away"))?;
+    let message = refusal(&mut site.launch()?[0]).await?;
+    ensure!(message.contains("which is gone"), "{message}");
+
     // One member copies the data from those that have moved theirs.
-    remove(&site.nodes[0].data)?;
+    remove(&site.dir.path().join("away/a"))?;
     remove(&site.dir.path().join("other"))?;
-    fs::rename(site.dir.path().join("data"), site.dir.path().join("other"))?;
+    fs::rename(site.dir.path().join("away"), site.dir.path().join("other"))?;
     site.start(1).await.map(drop)
 }
 
