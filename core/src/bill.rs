@@ -59,6 +59,8 @@ pub struct Bill {
     pub at: LogTime,
     /// The charges without their labels, and when each was made.
     pub charges: Arc<[(ChargeOp, Now)]>,
+    /// Whether a retry has paid, so that a first attempt can only be one that it has overtaken.
+    pub is_retried: bool,
 }
 
 /// The bills of one ledger or group, by kind.

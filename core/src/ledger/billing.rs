@@ -30,14 +30,14 @@ pub fn execute_billed(
         (Command::Void { ids }, _) => {
             Ok(Reply::Voided(ids.iter().flat_map(|id| void(state, bills, *id)).collect()))
         }
-        (command, Some(tag)) if BillKind::OPEN.contains(&tag.kind) => {
+        (_, Some(tag)) if BillKind::OPEN.contains(&tag.kind) => {
             if bills.get(BillKind::Void, tag.id).is_some() {
                 return Err(CommandError::ReplyExpired);
             }
             if tag.kind == BillKind::Numbered {
                 replace_other_attempt(state, bills, tag, call)?;
             }
-            take_step(state, bills, tag, command)
+            take_step(state, bills, tag, call)
         }
         (Command::RollBack { charges, charged_at }, Some(tag)) => {
             redeem(state, bills, tag.id, charges, *charged_at)
@@ -72,7 +72,8 @@ fn replace_other_attempt(
     let is_late_cost = matches!(call.command, Command::Charge { atomicity: Atomicity::All, .. })
         || charges.iter().any(|op| op.quota.records_debt());
     if !is_retry && !is_late_cost {
-        return Ok(());
+        let is_overtaken = bills.get(tag.kind, tag.id).is_some_and(|bill| bill.is_retried);
+        return if is_overtaken { Err(CommandError::ReplyExpired) } else { Ok(()) };
     }
     if let Command::Admit { id, .. } = call.command {
         update_hold(state, &HoldUpdate { id, action: HoldAction::Cancel });
@@ -91,7 +92,8 @@ fn replace_other_attempt(
         return Ok(());
     }
     refund(state, &repeated);
-    let rest = Bill { tag, at: state.now().log, charges: others.into() };
+    let rest =
+        Bill { tag, at: state.now().log, charges: others.into(), is_retried: bill.is_retried };
     save(state, bills, rest);
     Ok(())
 }
@@ -101,8 +103,9 @@ fn take_step(
     state: &mut impl LedgerState,
     bills: &mut Bills,
     tag: BillTag,
-    command: &Command,
+    call: &Call,
 ) -> Result<Reply, CommandError> {
+    let command = &call.command;
     let reply = execute(state, command)?;
     let now = state.now();
     let mut all = bills.get(tag.kind, tag.id).map_or_else(Vec::new, |it| it.charges.to_vec());
@@ -126,7 +129,10 @@ fn take_step(
     }
     all.truncate(BILL_CHARGES_MAX);
     if all.len() != before {
-        save(state, bills, Bill { tag, at: now.log, charges: all.into() });
+        let is_retried = tag.kind == BillKind::Numbered
+            && call.decision.is_some_and(|decision| decision.is_retry)
+            && all.iter().any(|(op, _)| !op.quota.legacy.precedes_level_24);
+        save(state, bills, Bill { tag, at: now.log, charges: all.into(), is_retried });
     }
     Ok(reply)
 }
@@ -177,7 +183,7 @@ fn void(state: &mut impl LedgerState, bills: &mut Bills, id: BillId) -> Vec<Key>
     refund(state, &charges);
     let keys = charges.iter().map(|(op, _)| op.key).collect();
     let (tag, at) = (BillTag::new(BillKind::Void, id), state.now().log);
-    save(state, bills, Bill { tag, at, charges: Default::default() });
+    save(state, bills, Bill { tag, at, charges: Default::default(), is_retried: false });
     keys
 }
 
@@ -197,7 +203,11 @@ fn redeem(
     }
     refund(state, &Vec::from_iter(charges.iter().map(|op| (op, charged_at))));
     let tag = BillTag::new(BillKind::Redeemed, id);
-    save(state, bills, Bill { tag, at: charged_at.log, charges: Default::default() });
+    save(
+        state,
+        bills,
+        Bill { tag, at: charged_at.log, charges: Default::default(), is_retried: false },
+    );
     Ok(Reply::Done)
 }
 

@@ -137,6 +137,17 @@ proptest! {
 }
 
 #[test]
+fn overtaken_attempt_pays_nothing() {
+    let (mut ledger, op) = (Ledger::new(), billed(10));
+    let tag = tag(BillKind::Numbered, 1, 1);
+    attempt(&mut ledger, tag, true, charge(&op));
+    ledger.replica = restore(&ledger.replica.view());
+    let refused = attempt(&mut ledger, tag, false, charge(&op));
+    assert_eq!(refused, Reply::Failed(CommandError::ReplyExpired));
+    assert_eq!(ledger.counts(&op).1, 1);
+}
+
+#[test]
 fn retry_replaces_its_admission() {
     let (mut ledger, op) = (Ledger::new(), billed(1));
     let holds = vec![HoldOp { op, is_fixed: true, name: None }];

@@ -164,6 +164,9 @@ impl LastingBatch {
     /// A shard stays locked while this many are copied, which takes some tens of microseconds.
     const LEN_MAX: usize = 512;
 
+    /// The packed size of a counter with a label of usual length.
+    const TYPICAL_BYTES: usize = 96;
+
     /// Whether it has neither counters nor removals.
     pub fn is_empty(&self) -> bool {
         self.removed.is_empty() && self.count == 0
@@ -185,6 +188,9 @@ impl LastingBatch {
 
     #[inline]
     fn push(&mut self, shard: &Shard, at: u16) {
+        if self.count == 0 {
+            self.packed.reserve(Self::LEN_MAX * Self::TYPICAL_BYTES);
+        }
         self.count += 1;
         if !shard.pack(at, &mut self.packed) {
             self.push_snapshot(shard, at);

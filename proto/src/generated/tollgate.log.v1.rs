@@ -1550,6 +1550,9 @@ pub struct Bill {
     pub at: u64,
     #[prost(message, repeated, tag = "3")]
     pub charges: ::prost::alloc::vec::Vec<BilledCharge>,
+    /// Whether a retry has paid. Requires feature level 24.
+    #[prost(bool, tag = "4")]
+    pub is_retried: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BilledCharge {

@@ -45,7 +45,12 @@ impl From<&Bill> for wire::Bill {
             at: Some((*at).into()),
         };
         let charges = bill.charges.iter().map(write).collect();
-        Self { tag: Some(bill.tag.into()), at: bill.at.as_nanos(), charges }
+        Self {
+            tag: Some(bill.tag.into()),
+            at: bill.at.as_nanos(),
+            charges,
+            is_retried: bill.is_retried,
+        }
     }
 }
 
@@ -57,6 +62,7 @@ impl TryFrom<wire::Bill> for Bill {
             tag: required("bill.tag", message.tag)?.try_into()?,
             at: LogTime::from_nanos(message.at),
             charges: read_all(BILL_CHARGES_MAX, "charges", message.charges)?.into(),
+            is_retried: message.is_retried,
         })
     }
 }

@@ -117,13 +117,7 @@ async fn denied_cost_before_the_work_is_free() -> anyhow::Result<()> {
 async fn dropped_cost_ends_the_requests_of_one_hit() -> anyhow::Result<()> {
     let sections = "limits: {credits: {by: [client], limit: 1000, window: never}}";
     let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
-    let call = async |client: &str, hits: Option<u64>| {
-        let entries =
-            json!([{"key": "limit", "value": "credits"}, {"key": "client", "value": client}]);
-        let descriptors = json!([{"entries": entries, "hits_addend": hits}]);
-        let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
-        anyhow::Ok(post(node.http_addr(), "/json", &[], body).await?.status == 200)
-    };
+    let call = async |client, hits| passes(&node, &["credits"], client, hits).await;
     let mut served = 0;
     while served < 5 && call("a", None).await? {
         call("a", Some(600)).await?;
@@ -137,6 +131,61 @@ async fn dropped_cost_ends_the_requests_of_one_hit() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Whether a call for these limits of a client is allowed.
+async fn passes(
+    node: &Tollgate,
+    limits: &[&str],
+    client: &str,
+    hits: Option<u64>,
+) -> anyhow::Result<bool> {
+    let mut descriptors = Vec::new();
+    for limit in limits {
+        let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": client}]);
+        descriptors.push(json!({"entries": entries, "hits_addend": hits}));
+    }
+    let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
+    Ok(post(node.http_addr(), "/json", &[], body).await?.status == 200)
+}
+
+#[tokio::test]
+async fn cost_that_another_limit_denies_ends_them_too() -> anyhow::Result<()> {
+    let sections = "limits:
+  rate: {by: [client], limit: 100, window: 365d}
+  invoice: {by: [client], limit: 100000, window: year, metered: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let mut served = 0;
+    while served < 5 && passes(&node, &["rate", "invoice"], "a", None).await? {
+        passes(&node, &["rate", "invoice"], "a", Some(60)).await?;
+        served += 1;
+    }
+    ensure!(served == 2, "{served}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn unknown_limit_takes_no_cost_from_a_known_one() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
+    ensure!(!passes(&node, &["kept", "typo"], "a", Some(60)).await?);
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 60);
+    Ok(())
+}
+
+#[tokio::test]
+async fn full_store_bills_what_it_has_let_in() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS);
+    let node = node.sections("counter_store: {max_durable_counters: 16}").start().await?;
+    ensure!(passes(&node, &["kept"], "running", Some(0)).await?);
+    for client in 0..16 {
+        ensure!(passes(&node, &["kept"], &client.to_string(), Some(1)).await?);
+    }
+    node.wait_events("durable_counters_full", 1).await?;
+    ensure!(!passes(&node, &["kept"], "new", Some(0)).await?);
+    ensure!(passes(&node, &["kept"], "0", Some(0)).await?);
+    passes(&node, &["kept"], "running", Some(600)).await?;
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 616);
+    Ok(())
+}
+
 #[tokio::test]
 async fn debt_of_one_limit_takes_no_cost_from_an_unlimited_one() -> anyhow::Result<()> {
     let sections = "limits:
@@ -144,11 +193,7 @@ async fn debt_of_one_limit_takes_no_cost_from_an_unlimited_one() -> anyhow::Resu
   invoice: {by: [client], limit: 100, window: year, metered: true, overdraft: true}";
     let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
     node.run_json(&words("clients create a --limit invoice=unlimited"))?;
-    let descriptors = ["hourly", "invoice"].map(|limit| {
-        json!({"entries": [{"key": "limit", "value": limit}, {"key": "client", "value": "a"}]})
-    });
-    let body = json!({"domain": "tollgate", "descriptors": descriptors, "hits_addend": 600});
-    ensure!(post(node.http_addr(), "/json", &[], body.to_string()).await?.status == 429);
+    ensure!(!passes(&node, &["hourly", "invoice"], "a", Some(600)).await?);
     ensure!(used(&node.run_json(&words("usage --period all"))?)? == 600);
     Ok(())
 }

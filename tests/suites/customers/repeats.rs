@@ -110,6 +110,7 @@ routes: [{id: api, auth: none, limits: [calls]}]";
     let http = node.http_addr();
     ensure!(authorize(http, 1, "first", false).await? == "allowed");
     ensure!(authorize(http, 1, "second", true).await? == "allowed");
+    ensure!(authorize(http, 1, "overtaken", false).await? == "unavailable");
     ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1);
 
     // This call takes the last hit, so only its own bill makes room for its retries.

@@ -78,7 +78,7 @@ impl CallOptions {
             plan.deny_all();
         }
         if !self.is_route && has_unknown_limit(request, &plan) {
-            decider.deny_unknown_limit(active, request, self.source.as_ref(), &mut plan);
+            decider.deny_unknown_limit(active, request, self, &mut plan);
         }
         if plan.is_billed {
             self.add_tier(active, &mut plan);

@@ -104,6 +104,9 @@ impl Decider {
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
             _ if needs_reservation(&plan) => Err(DecideError::NeedsReservation),
+            _ if plan.is_billed && may_overdraw && self.lacks_room_for_cost(&plan) => {
+                Err(DecideError::LedgerFull)
+            }
             _ if self.answers_for_cost(request, &plan, &options) => {
                 out_of_line(|| self.charge_or_keep(request, &plan, active, options)).await
             }

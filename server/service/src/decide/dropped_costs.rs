@@ -3,19 +3,21 @@
 //! If each request asks with one hit and reports its cost afterwards, the costs that do not fit are
 //! dropped, and the rest of the budget buys a whole request for each hit. But the same calls could be
 //! cheap and dear requests that pay beforehand, so the cost must not be billed either. Until it would
-//! fit, the counter therefore denies the calls that name no cost, and the log names the setting.
+//! fit, the counter that has denied it therefore also denies the calls that name no cost, and the log names the setting.
 
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, Reply};
+use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Charge;
 use tollgate_core::key::Key;
-use tollgate_core::limit::Overdraft;
+use tollgate_core::limit::{Limit, Overdraft};
 use tollgate_core::plan::{Operation, Plan};
 
 use super::check::ChargeResult;
 use super::{CallOptions, Decider};
+use crate::snapshot::ActiveConfig;
 
 /// Counters that are remembered. One that is forgotten drops one more cost.
 const COUNTERS_MAX: usize = 65_536;
@@ -25,11 +27,15 @@ const COUNTERS_MAX: usize = 65_536;
 pub(super) struct DroppedCosts(Mutex<HashMap<Key, u64>>);
 
 impl DroppedCosts {
-    /// Notes the costs that a rate-limit call has named, and that did not fit.
+    /// Notes the counters that have denied a call, if a bill has lost its cost with that.
     pub(super) fn note(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>) {
+        if charged.decision.overall != Code::OverLimit || limit_that_may_drop(plan).is_none() {
+            return;
+        }
         for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
             let Charge::Hits(hits @ 1..) = operation.charge else { continue };
-            if !outcome.over || !may_drop_from_bill(operation) {
+            let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
+            if !outcome.over || is_shadow || ActiveConfig::is_barred(operation) {
                 continue;
             }
             // The next window must end the denial, also if the cost is more than a whole quota.
@@ -43,12 +49,12 @@ impl DroppedCosts {
         }
     }
 
-    /// The first operation whose counter has dropped a cost, and the hits of that cost.
+    /// The first operation whose counter has denied a dropped cost, and the hits of that cost.
     pub(super) fn find(&self, plan: &Plan<'_>) -> Option<(usize, u64)> {
+        limit_that_may_drop(plan)?;
+        let all = self.0.lock();
         for (at, operation) in plan.operations.iter().enumerate() {
-            if may_drop_from_bill(operation)
-                && let Some(hits) = self.0.lock().get(&operation.key)
-            {
+            if let Some(hits) = all.get(&operation.key) {
                 return Some((at, *hits));
             }
         }
@@ -68,7 +74,7 @@ impl Decider {
             let reply = self.ledger.execute(Call::new(preview), options.deadline).await;
             // The call itself meets the same outage.
             let Ok(Reply::Previewed { outcomes, .. }) = reply.map(|it| it.reply) else { return };
-            if let Some(limit) = operation.limit
+            if let Some(limit) = limit_that_may_drop(plan)
                 && outcomes.iter().any(|it| it.over)
             {
                 let finding = format!("has dropped a cost of {hits} hits");
@@ -81,11 +87,16 @@ impl Decider {
     }
 }
 
-fn may_drop_from_bill(operation: &Operation<'_>) -> bool {
-    let Some(limit) = operation.limit else { return false };
-    let quota = &operation.quota;
-    limit.overdraft == Overdraft::Commits
-        && !limit.shadow
-        && quota.is_billed()
-        && !quota.overdraws()
+/// A billed limit of the plan that would drop a denied cost without being told to.
+fn limit_that_may_drop<'a>(plan: &Plan<'a>) -> Option<&'a Limit> {
+    for Operation { limit, quota, .. } in &plan.operations {
+        if let Some(limit) = *limit
+            && limit.overdraft == Overdraft::Commits
+            && quota.is_billed()
+            && !quota.records_debt()
+        {
+            return Some(limit);
+        }
+    }
+    None
 }

@@ -12,6 +12,9 @@ use tollgate_core::plan::Operation;
 use crate::events::{self, log};
 use crate::ledger::Ledger;
 
+/// Late costs may exceed the bound by this part of it.
+const RESERVE_DIVISOR: usize = 8;
+
 /// The room for new durable counters.
 #[derive(Debug)]
 pub(super) struct DurableRoom {
@@ -22,12 +25,13 @@ pub(super) struct DurableRoom {
     checked: AtomicIsize,
     is_half_empty: AtomicBool,
     is_full: AtomicBool,
+    has_reserve: AtomicBool,
 }
 
 impl DurableRoom {
     pub(super) fn new(max: usize) -> Self {
-        let (unchecked, checked, is_half_empty, is_full) = Default::default();
-        let room = Self { max, unchecked, checked, is_half_empty, is_full };
+        let (unchecked, checked, is_half_empty, is_full, has_reserve) = Default::default();
+        let room = Self { max, unchecked, checked, is_half_empty, is_full, has_reserve };
         room.refill(0, 1);
         room
     }
@@ -39,6 +43,8 @@ impl DurableRoom {
         self.unchecked.store(share / 2, Relaxed);
         self.checked.store(share - share / 2, Relaxed);
         self.is_half_empty.store(free > self.max / 2, Relaxed);
+        self.has_reserve
+            .store(count < self.max.saturating_add(self.max / RESERVE_DIVISOR), Relaxed);
         let is_full = free == 0 && count > 0;
         if !self.is_full.swap(is_full, Relaxed) && is_full {
             log!(
@@ -56,6 +62,13 @@ impl DurableRoom {
     /// Whether counters that need not be durable may be.
     pub(super) fn has_spare(&self) -> bool {
         self.is_half_empty.load(Relaxed) && self.unchecked.load(Relaxed) > 0
+    }
+
+    /// Lets the cost of a request that was allowed while there was room create its counter.
+    pub(super) fn admit_late_cost(&self, operation: &mut Operation<'_>) {
+        if operation.quota.storage == Storage::DurableIfPresent && self.has_reserve.load(Relaxed) {
+            operation.quota.storage = Storage::Durable;
+        }
     }
 
     /// Keeps an operation from creating a counter for which there is no room.

@@ -33,7 +33,7 @@ const fn has_hits(operation: &Operation<'_>) -> bool {
     matches!(operation.charge, Charge::Hits(1..))
 }
 
-fn has_overdraft(operation: &Operation<'_>) -> bool {
+pub(super) fn has_overdraft(operation: &Operation<'_>) -> bool {
     operation.limit.is_some_and(|limit| limit.overdraft == Overdraft::All)
 }
 
@@ -68,10 +68,25 @@ impl Decider {
                 }
             }
         }
+        if names_cost(request) {
+            for operation in plan.operations.iter_mut().filter(|it| is_late_cost(it)) {
+                self.room.admit_late_cost(operation);
+            }
+        }
         // An unlimited quota records no debt, so a denial by another limit would take its cost back.
         plan.is_late = names_cost(request)
             && plan.operations.iter().any(is_late_cost)
             && plan.operations.iter().all(|it| has_overdraft(it) || ActiveConfig::is_barred(it));
+    }
+
+    /// Whether a call of zero hits asks for a request whose cost would need a new durable counter,
+    /// while there is no room for one.
+    pub(super) fn lacks_room_for_cost(&self, plan: &Plan<'_>) -> bool {
+        self.room.is_full()
+            && plan.operations.iter().any(|it| {
+                let is_asked = it.charge == Charge::Hits(0) && has_overdraft(it);
+                is_asked && it.quota.is_billed() && self.ledger.lacks_account(it)
+            })
     }
 
     #[cold]

@@ -7,7 +7,8 @@ use tollgate_core::descriptor::{Entry, Request};
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::{Item, Plan};
 
-use super::{CallSource, Decider};
+use super::late_costs::{has_overdraft, names_cost};
+use super::{CallOptions, Decider};
 use crate::codes;
 use crate::snapshot::ActiveConfig;
 
@@ -21,14 +22,14 @@ pub(super) fn has_unknown_limit(request: &Request<'_>, plan: &Plan<'_>) -> bool 
 }
 
 impl Decider {
-    /// Makes the plan of a request that [has an unknown limit](has_unknown_limit) spend nothing and
-    /// deny. An agent leaves that to its node, which may have limits that the agent's file lacks.
+    /// Makes the plan of a request that [has an unknown limit](has_unknown_limit) deny, and spend only
+    /// late costs. An agent leaves that to its node, which may have limits that the agent's file lacks.
     #[cold]
     pub(super) fn deny_unknown_limit(
         &self,
         active: &ActiveConfig,
         request: &Request<'_>,
-        source: Option<&CallSource>,
+        options: &CallOptions,
         plan: &mut Plan<'_>,
     ) {
         if self.nodes().is_some() || !active.can_decide(request.domain) {
@@ -40,10 +41,18 @@ impl Decider {
             _ => None,
         });
         let Some(mistake) = mistake else { return };
-        if let Some(source) = source {
+        if let Some(source) = &options.source {
             self.log_refusal(source.api, codes::UNKNOWN_LIMIT, &mistake);
         }
-        plan.deny_all();
+        if options.may_overdraw && names_cost(request) && plan.operations.iter().all(has_overdraft)
+        {
+            // The other costs may be for work that is done.
+            for item in plan.items.iter_mut().filter(|it| matches!(it, Item::Unmatched)) {
+                *item = Item::Counted(0..0);
+            }
+        } else {
+            plan.deny_all();
+        }
     }
 }
 

@@ -28,6 +28,7 @@ use std::sync::Arc;
 use tollgate_core::bill::BillKind;
 use tollgate_core::command::{Call, Command, HoldOp, Reply};
 use tollgate_core::key::{KeySecret, ReservationId};
+use tollgate_core::plan::Operation;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, LogClock, Monotonic, Now};
 use tollgate_telemetry::metrics;
@@ -214,6 +215,17 @@ impl Ledger {
             Backend::Local(_) | Backend::Agent(_) => true,
             Backend::Replicated(store) => store.pays_bills_once(),
         }
+    }
+
+    /// Whether this process knows that the operation has no durable counter yet.
+    pub(crate) fn lacks_account(&self, operation: &Operation<'_>) -> bool {
+        if let Backend::Replicated(store) = &self.backend
+            && store.remote_groups().contains(store.group_of(operation.slot(&self.secret)))
+        {
+            return false;
+        }
+        operation.quota.is_durable()
+            && self.own().bucket(operation.key).is_none_or(|it| it.account().is_none())
     }
 
     /// The time of a command executed now, as far as this process knows it.
