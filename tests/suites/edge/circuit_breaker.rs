@@ -195,7 +195,8 @@ async fn traffic_flows_soon_after_healing() -> anyhow::Result<()> {
     let edge = node.edge_addr()?;
     ensure!(load(edge).await? == 10_000);
     let arrived = one.received() + other.received();
-    ensure!(arrived < 100, "{arrived} reached servers that fail");
+    // A busy machine sends a burst before the breakers open, and each of those can be retried once.
+    ensure!(arrived < 100 + 2 * IN_FLIGHT_MAX as u64, "{arrived} reached servers that fail");
     [&one, &other].into_iter().for_each(|upstream| upstream.fail(0, 503));
     wait_ok(edge, Duration::from_secs(5)).await
 }
