@@ -124,6 +124,7 @@ async fn dropped_cost_ends_the_requests_of_one_hit() -> anyhow::Result<()> {
         served += 1;
     }
     ensure!(served == 2 && call("b", None).await?, "{served}");
+    ensure!(!call("a", Some(1)).await?);
     let error = node.wait_events("call_denied", 1).await?[0]["error"].to_string();
     ensure!(error.contains("600 hits") && error.contains("`overdraft: true`"), "{error}");
     node.run_json(&words("credits add credits 202 --client a --id payment"))?;

@@ -94,11 +94,7 @@ impl Decider {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
         let may_overdraw = options.may_overdraw;
-        if plan.is_billed
-            && may_overdraw
-            && !names_cost(request)
-            && self.dropped_costs.find(&plan).is_some()
-        {
+        if plan.is_billed && may_overdraw && self.dropped_costs.find(&plan).is_some() {
             out_of_line(|| self.deny_after_dropped_cost(&mut plan, &options)).await;
         }
         let charged = match &self.ledger.backend {

@@ -3,7 +3,7 @@
 //! If each request asks with one hit and reports its cost afterwards, the costs that do not fit are
 //! dropped, and the rest of the budget buys a whole request for each hit. But the same calls could be
 //! cheap and dear requests that pay beforehand, so the cost must not be billed either. Until it would
-//! fit, the counter that has denied it therefore also denies the calls that name no cost, and the log names the setting.
+//! fit, the counter that has denied it therefore also denies the calls of one hit, and the log names the setting.
 
 use std::collections::HashMap;
 
@@ -33,7 +33,7 @@ impl DroppedCosts {
             return;
         }
         for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
-            let Charge::Hits(hits @ 1..) = operation.charge else { continue };
+            let Charge::Hits(hits @ 2..) = operation.charge else { continue };
             let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
             if !outcome.over || is_shadow || ActiveConfig::is_barred(operation) {
                 continue;
@@ -49,9 +49,13 @@ impl DroppedCosts {
         }
     }
 
-    /// The first operation whose counter has denied a dropped cost, and the hits of that cost.
+    /// In a call of one hit, the first operation whose counter has denied a dropped cost, and the hits
+    /// of that cost.
     pub(super) fn find(&self, plan: &Plan<'_>) -> Option<(usize, u64)> {
         limit_that_may_drop(plan)?;
+        if !plan.operations.iter().all(|it| matches!(it.charge, Charge::Hits(0 | 1))) {
+            return None;
+        }
         let all = self.0.lock();
         for (at, operation) in plan.operations.iter().enumerate() {
             if let Some(hits) = all.get(&operation.key) {
@@ -63,7 +67,7 @@ impl DroppedCosts {
 }
 
 impl Decider {
-    /// Denies a call that names no cost, if a dropped cost still does not fit one of its counters.
+    /// Denies a call of one hit, if a dropped cost still does not fit one of its counters.
     pub(super) async fn deny_after_dropped_cost(&self, plan: &mut Plan<'_>, options: &CallOptions) {
         while let Some((at, hits)) = self.dropped_costs.find(plan) {
             let operation = &plan.operations[at];
@@ -73,7 +77,13 @@ impl Decider {
                 Command::Preview { charges: vec![cost], atomicity: Atomicity::Independent };
             let reply = self.ledger.execute(Call::new(preview), options.deadline).await;
             // The call itself meets the same outage.
-            let Ok(Reply::Previewed { outcomes, .. }) = reply.map(|it| it.reply) else { return };
+            let Ok(Reply::Previewed { peeked, outcomes }) = reply.map(|it| it.reply) else {
+                return;
+            };
+            // An exhausted counter denies the call itself, and tells the client for how long.
+            if peeked.iter().any(|it| it.remaining == 0) {
+                return;
+            }
             if let Some(limit) = limit_that_may_drop(plan)
                 && outcomes.iter().any(|it| it.over)
             {
