@@ -42,7 +42,8 @@ async fn ends_outlast_an_outage_and_a_restart() {
         action: HoldAction::Settle(vec![FinalCost::measured("tokens", number)]),
     };
     let new = || Arc::new(Backlog::default());
-    let (first, outage) = (new(), Ledger::default());
+    let first = new();
+    let outage = Ledger::default();
     first.push_refund("receipt".to_owned());
     let bill = first.open_bill(None).tag().id;
     let request = Request { domain: "tollgate", descriptors: &[], hits_addend: 600 };

@@ -2,8 +2,8 @@
 //!
 //! If each request asks with one hit and reports its cost afterwards, the costs that do not fit are
 //! dropped, and the rest of the budget buys a whole request for each hit. But the same calls could be
-//! cheap and dear requests that pay beforehand, so the cost must not be billed either. Until it would
-//! fit, the counter that has denied it therefore also denies the calls of one hit, and the log names the setting.
+//! prepaid requests with different prices, so the cost must not be billed either. Until it would fit,
+//! the counter that has denied it also denies calls of one hit, and the log names the setting.
 
 use std::collections::HashMap;
 
