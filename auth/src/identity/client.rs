@@ -1,10 +1,16 @@
 //! A customer's record, which overrides what its keys and tokens say.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use tollgate_core::limit::{Calendar, Period};
 use tollgate_core::time::Wall;
 
 use super::{Identity, IdentityField, Labels, QuotaOverride};
+
+/// After this time, every window that began before a change of the billing day has ended.
+const EARLIER_DAY_KEPT: Duration = Duration::from_secs(33 * 86_400);
 
 /// A client that has a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +23,8 @@ pub struct Client {
     pub quotas: Vec<QuotaOverride>,
     /// The day on which its months start, from 1 to 31.
     pub billing_day: Option<u8>,
+    /// The billing days that it had until recently, each with the time of its end.
+    pub earlier_billing_days: BTreeMap<u8, Wall>,
     /// Notes for operators, expressions and the usage export.
     pub labels: Labels,
     /// The providers whose credentials may name it.
@@ -42,6 +50,37 @@ impl Client {
     /// Whether this provider's credentials may name the client.
     pub fn accepts(&self, provider: &str) -> bool {
         self.providers.iter().any(|listed| **listed == *provider)
+    }
+
+    /// Remembers the billing day of the record that this one replaces. A client without a record has
+    /// calendar months.
+    pub fn succeed(&mut self, earlier: Option<Self>) {
+        let earlier = earlier.unwrap_or_default();
+        let day = earlier.billing_day.unwrap_or(1);
+        self.earlier_billing_days = earlier.earlier_billing_days;
+        self.earlier_billing_days.retain(|_, end| self.changed.since(*end) < EARLIER_DAY_KEPT);
+        if day != self.billing_day.unwrap_or(1) {
+            self.earlier_billing_days.insert(day, self.changed);
+        }
+    }
+
+    /// The client's months for a command that is sent at `now`.
+    ///
+    /// No month reaches back beyond the one that ran when the billing day changed. A limit's first
+    /// use would otherwise be dated in a period that is already invoiced.
+    pub fn months(&self, calendar: &(dyn Calendar + 'static), now: Wall) -> Period {
+        let mut period = calendar.period_for_command(now, self.billing_day.unwrap_or(1));
+        for (day, end) in &self.earlier_billing_days {
+            let [start, next_start, _] = period.boundaries;
+            if Period::boundary(*end) <= start {
+                continue;
+            }
+            let [earlier_start, ..] = calendar.period(*end, *day).boundaries;
+            if (start..next_start).contains(&earlier_start) {
+                period.boundaries[0] = earlier_start;
+            }
+        }
+        period
     }
 
     /// `identity` with the tier and the quotas of this record. It gets the labels only if they are

@@ -55,7 +55,7 @@ pub struct Period {
 
 impl Period {
     /// A time as an element of [`Self::boundaries`].
-    pub(crate) fn boundary(at: Wall) -> u32 {
+    pub fn boundary(at: Wall) -> u32 {
         u32::try_from(at.as_nanos() / NANOS_PER_SECOND).unwrap_or(u32::MAX)
     }
 

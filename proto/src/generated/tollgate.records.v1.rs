@@ -107,6 +107,9 @@ pub struct Client {
     /// The client was deleted. It is also `suspended`, so that earlier versions deny it too.
     #[prost(bool, tag = "9")]
     pub deleted: bool,
+    /// The billing days that it had until recently, each with the time of its end.
+    #[prost(btree_map = "uint32, uint64", tag = "10")]
+    pub earlier_billing_days: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
 /// The plan of a client or an API key, until its next one.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -104,8 +104,11 @@ impl Registry {
             self.check_capacity(2)?;
             revision = self.revision_of_deleted(&client.name).unwrap_or(0);
         }
-        let client = &self.respell_client(client.clone(), Aliases::stored);
-        let record = CLIENTS.compare_and_swap(client.name.as_bytes(), revision, Some(client));
+        let id = client.name.as_bytes();
+        let mut stored = self.respell_client(client.clone(), Aliases::stored);
+        stored.succeed(CLIENTS.get(self, id).map(|row| row.value));
+        let client = &stored;
+        let record = CLIENTS.compare_and_swap(id, revision, Some(client));
         let mut writes = vec![record, self.extend_trail(&client.name, entry)];
         writes.extend(self.change_of_client(client)?);
         self.try_write(writes).await
@@ -127,7 +130,7 @@ impl Registry {
         if !self.revoke_keys_of(&client.name).await? {
             return Ok(false);
         }
-        let rest = Client {
+        let mut rest = Client {
             name: client.name.clone(),
             providers: client.providers.clone(),
             // Its last invoice is still to come.
@@ -137,6 +140,7 @@ impl Registry {
             changed: now,
             ..Client::default()
         };
+        rest.succeed(Some(client.clone()));
         let id = client.name.as_bytes();
         let record = CLIENTS.compare_and_swap(id, revision, Some(&rest));
         let mut writes = vec![record, TRAILS.delete(id)];

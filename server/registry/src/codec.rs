@@ -1,5 +1,6 @@
 //! Encodes and decodes the values of records.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use prost::Message;
@@ -138,10 +139,14 @@ pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
 
 /// The value of a client's record.
 fn encode_client(client: &Client) -> Vec<u8> {
+    let earlier_days = client.earlier_billing_days.iter();
     message::Client {
         tier: client.tier.as_deref().unwrap_or_default().to_owned(),
         quotas: client.quotas.iter().map(encode_quota).collect(),
         billing_day: client.billing_day.map_or(0, Into::into),
+        earlier_billing_days: earlier_days
+            .map(|(day, end)| ((*day).into(), seconds(*end)))
+            .collect(),
         labels: client.labels.clone().into_iter().collect(),
         providers: client.providers.iter().map(ToString::to_string).collect(),
         suspended: client.is_suspended,
@@ -155,11 +160,18 @@ fn encode_client(client: &Client) -> Vec<u8> {
 /// Decodes a client's record. A corrupt one accepts no provider.
 pub(super) fn decode_client(name: &str, value: &[u8]) -> Client {
     let client = message::Client::decode(value).unwrap_or_default();
+    let mut earlier_billing_days = BTreeMap::new();
+    for (day, end) in client.earlier_billing_days {
+        if let Ok(day) = u8::try_from(day) {
+            earlier_billing_days.insert(day, from_seconds(end));
+        }
+    }
     Client {
         name: name.into(),
         tier: text(client.tier),
         quotas: client.quotas.into_iter().map(decode_quota).collect(),
         billing_day: u8::try_from(client.billing_day).ok().filter(|day| *day > 0),
+        earlier_billing_days,
         labels: client.labels.into_iter().collect(),
         providers: texts(client.providers),
         is_suspended: client.suspended,

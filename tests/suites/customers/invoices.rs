@@ -276,3 +276,28 @@ async fn expired_period_is_refused() -> anyhow::Result<()> {
     ensure!(output(&node, "usage --period 2025 --limit yearly")?.status.success());
     Ok(())
 }
+
+#[tokio::test]
+async fn new_billing_day_dates_nothing_in_an_invoiced_month() -> anyhow::Result<()> {
+    let sections = "limits: {monthly: {by: [client], limit: 1000, window: month, metered: true}}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    for line in [
+        "clients create new --billing-day 31",
+        "clients create moved",
+        "clients set moved --billing-day 30",
+        "clients set moved --billing-day 31",
+        "clients set moved --label account=7",
+    ] {
+        node.run_json(&words(line))?;
+    }
+    for client in ["usual", "new", "moved"] {
+        ensure!(check(node.http_addr(), ["monthly", client], 1).await? == 200);
+    }
+    let export = node.run_json(&words("usage --period all"))?;
+    let mut months = Vec::new();
+    for total in items(&export, "totals")? {
+        months.push(total["start"].as_str().context("no start")?.split_at("2027-01".len()).0);
+    }
+    ensure!(months == [months[0]; 3], "{export}");
+    Ok(())
+}

@@ -180,9 +180,11 @@ impl ActiveConfig {
             };
             if let Some(calendar) = &limit.calendar {
                 let is_month = operation.quota.window.unit() == Unit::Month;
-                let billing_day =
-                    is_month.then(|| self.client_of(operation)?.billing_day).flatten();
-                operation.quota.period = calendar.period_for_command(now, billing_day.unwrap_or(1));
+                let client = if is_month { self.client_of(operation) } else { None };
+                operation.quota.period = match client {
+                    Some(client) => client.months(&**calendar, now),
+                    None => calendar.period_for_command(now, 1),
+                };
             }
             if operation.quota.is_metered {
                 let client = self.client_of(operation);
