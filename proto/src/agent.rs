@@ -58,10 +58,21 @@ impl Descriptor {
         let fits = |entry: &v1::Entry| {
             entry.key.len() <= bounds.key_bytes_max && entry.value.len() <= bounds.value_bytes_max
         };
-        let entries =
-            self.entries.iter().map(|entry| Entry { key: &entry.key, value: &entry.value });
         let is_valid = self.entries.len() <= bounds.entries_max && self.entries.iter().all(fits);
-        is_valid.then(|| entries.collect())
+        is_valid.then(|| self.core_entries())
+    }
+
+    /// The descriptor's entries, if their bounds were checked before.
+    pub fn core_entries(&self) -> Vec<Entry<'_>> {
+        self.entries.iter().map(|entry| Entry { key: &entry.key, value: &entry.value }).collect()
+    }
+
+    /// The core's descriptors, with the entries of each; `None` if one is invalid.
+    pub fn read_all<'a>(
+        all: &[Self],
+        entries: &'a [Vec<Entry<'a>>],
+    ) -> Option<Vec<core::Descriptor<'a>>> {
+        all.iter().zip(entries).map(|(one, entries)| one.read(entries)).collect()
     }
 
     /// The core's descriptor, with the result of [`Self::read_entries`]; `None` if it is invalid.

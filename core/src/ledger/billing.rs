@@ -4,6 +4,7 @@
 //! retry finds none if its request has changed a little, or if a single node has restarted.
 
 use super::admission::update_hold;
+use super::charging::preview;
 use super::{LedgerState, execute};
 use crate::bill::{BILL_CHARGES_MAX, Bill, BillId, BillKind, BillTag, Bills};
 use crate::bucket::Outcome;
@@ -34,8 +35,10 @@ pub fn execute_billed(
             if bills.get(BillKind::Void, tag.id).is_some() {
                 return Err(CommandError::ReplyExpired);
             }
-            if tag.kind == BillKind::Numbered {
-                replace_other_attempt(state, bills, tag, call)?;
+            if tag.kind == BillKind::Numbered
+                && let Err(error) = replace_other_attempt(state, bills, tag, call)
+            {
+                return answer_late_attempt(state, call, error);
             }
             take_step(state, bills, tag, call)
         }
@@ -96,6 +99,21 @@ fn replace_other_attempt(
         Bill { tag, at: state.now().log, charges: others.into(), is_retried: bill.is_retried };
     save(state, bills, rest);
     Ok(())
+}
+
+/// Answers an attempt that comes after its bill was paid, and charges nothing.
+///
+/// A backlog repeats a late cost if its process was killed before it had deleted that cost. An error
+/// would make it try for ever, and would undo the cost's parts in other groups.
+fn answer_late_attempt(
+    state: &impl LedgerState,
+    call: &Call,
+    error: CommandError,
+) -> Result<Reply, CommandError> {
+    let Command::Charge { charges, atomicity: Atomicity::All } = &call.command else {
+        return Err(error);
+    };
+    Ok(Reply::Outcomes(preview(state, charges, &Atomicity::All).peeked))
 }
 
 /// Executes one of a request's commands, and notes on the bill what it has paid.

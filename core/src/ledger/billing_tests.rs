@@ -173,3 +173,17 @@ fn delayed_attempt_of_a_closed_bill_pays_nothing() {
     assert_eq!(refused, Reply::Failed(CommandError::ReplyExpired));
     assert_eq!(ledger.counts(&op).1, 2);
 }
+
+#[test]
+fn repeat_of_a_delivered_cost_succeeds_and_pays_nothing() {
+    let mut ledger = Ledger::new();
+    let op = billed(10);
+    let cost = Command::Charge { charges: vec![op.clone()], atomicity: Atomicity::All };
+    let first = tag(BillKind::Numbered, 1, 1);
+    let second = BillTag { oldest: 2, ..tag(BillKind::Numbered, 1, 2) };
+    for tag in [first, second, first] {
+        let reply = attempt(&mut ledger, tag, true, cost.clone());
+        assert!(matches!(&reply, Reply::Outcomes(all) if all.len() == 1), "{reply:?}");
+    }
+    assert_eq!(ledger.counts(&op).1, 2);
+}

@@ -47,7 +47,7 @@ tollgate_runtime::declare_events! {
         /// charged only their estimates, and a late cost of Envoy's rate-limit filter is not billed.
         /// Action: Correct the bills from the access log.
         pub(crate) COSTS_LOST = ERROR "costs_lost" [number, error],
-        /// A stopping process could not report the costs of its last requests, and has saved them.
+        /// A stopping process could not report the costs of its last requests, and has saved them in the directory `file`.
         /// Action: Start it again with the same file within seven days.
         pub(crate) COSTS_SAVED = WARN "costs_saved" [number, file],
         /// A node could not save its counters, while it runs or as it stops. Action: Repair or enlarge

@@ -88,7 +88,7 @@ pub(super) async fn serve(
     metrics: PrometheusHandle,
     mut reload: Reload,
 ) -> anyhow::Result<bool> {
-    let (costs, sender) = backlog_parts(config, &start, &sockets, &decider);
+    let sender = open_backlog(config, &start, &sockets, &decider);
     // Before reporting ready, so that an early signal is not lost.
     let mut signals = start.early_exit.listen()?;
     let shutdown @ Shutdown { state, .. } = &Shutdown::default();
@@ -152,12 +152,12 @@ pub(super) async fn serve(
         () = maintain_upstreams(&decider, start.role != Role::Node) => {}
         () = decider.leases().keep_renewed() => {}
         () = records.run() => {}
-        () = decider.backlog().run(costs.as_deref(), &sender) => {}
+        () = decider.backlog().run(&sender) => {}
         () = webhooks::deliver(&decider, registry), if start.role == Role::Node => {}
         result = tls::renew(renewals) => result?,
         result = telemetry.run() => result?,
     }
-    finish(shutdown, &mut signals, &sender, registry, costs, operators, telemetry).await?;
+    finish(shutdown, &mut signals, &sender, registry, operators, telemetry).await?;
     Ok(shutdown.removed.watch().has_started())
 }
 
@@ -180,13 +180,12 @@ async fn finish(
     signals: &mut Signals,
     sender @ LedgerSender { decider, .. }: &LedgerSender<'_>,
     registry: &Registry,
-    costs: Option<PathBuf>,
     operators: AdminCores,
     telemetry: Telemetry,
 ) -> anyhow::Result<()> {
     tokio::join!(
         decider.leases().return_all(),
-        decider.backlog().stop(costs.as_deref(), sender),
+        decider.backlog().stop(sender),
         save_last_key_uses(decider, registry)
     );
     shutdown.operators.start();
@@ -222,17 +221,19 @@ fn follow_records(
     RecordFollower::new(Arc::clone(decider), Arc::clone(registry), beside_socket(sockets, "blocks"))
 }
 
-/// The file of costs that a shutdown leaves unsent, and their way to the ledger.
-fn backlog_parts<'a>(
+/// Gives the backlog its place on the disk, and returns its way to the ledger.
+fn open_backlog<'a>(
     config: &Config,
     start: &Startup,
     sockets: &Sockets,
     decider: &'a Decider,
-) -> (Option<PathBuf>, LedgerSender<'a>) {
+) -> LedgerSender<'a> {
     let in_data =
         data_dir::of_process(config, start.role, &start.name).map(|dir| dir.join("costs"));
-    let file = in_data.or_else(|| beside_socket(sockets, "costs"));
-    (file, LedgerSender { decider, decided_by: start.rollouts.decided_by() })
+    if let Some(prefix) = in_data.or_else(|| beside_socket(sockets, "costs")) {
+        decider.backlog().save_at(&prefix);
+    }
+    LedgerSender { decider, decided_by: start.rollouts.decided_by() }
 }
 
 fn beside_socket(sockets: &Sockets, extension: &str) -> Option<PathBuf> {

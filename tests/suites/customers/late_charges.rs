@@ -102,33 +102,62 @@ async fn denied_cost_before_the_work_is_free() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
     let entries = json!([{"key": "limit", "value": "unset"}, {"key": "client", "value": "a"}]);
     // A call of zero hits changes nothing for the calls after it.
-    let calls = [(None, 200), (Some(0), 429), (Some(600), 200), (Some(600), 429), (Some(399), 200)];
+    let calls = [(None, 200), (Some(0), 429), (Some(600), 200), (Some(600), 429)];
     for (hits, status) in calls {
         let descriptors = json!([{"entries": entries, "hits_addend": hits}]);
         let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
         ensure!(post(node.http_addr(), "/json", &[], body).await?.status == status, "{hits:?}");
     }
-    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1000);
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 601);
     ensure!(node.wait_events("charge_dropped", 1).await?[0]["hits"] == 600);
     Ok(())
 }
 
 #[tokio::test]
-async fn dropped_cost_ends_the_requests_of_one_hit() -> anyhow::Result<()> {
-    let sections = "limits: {credits: {by: [client], limit: 1000, window: never}}";
-    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
-    let call = async |client, hits| passes(&node, &["credits"], client, hits).await;
+async fn request_of_one_hit_is_refused_before_its_cost_is_dropped() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
+    let call = async |client, hits| passes(&node, &["unset"], client, hits).await;
     let mut served = 0;
     while served < 5 && call("a", None).await? {
         call("a", Some(600)).await?;
         served += 1;
     }
-    ensure!(served == 2 && call("b", None).await?, "{served}");
-    ensure!(!call("a", Some(1)).await?);
+    ensure!(served == 1, "{served}");
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 601);
+    let error = node.wait_events("call_denied", 1).await?[0]["error"].to_string();
+    ensure!(error.contains("unset") && error.contains("`overdraft: true`"), "{error}");
+    // Running requests still pay, and other callers are not affected.
+    ensure!(call("a", Some(1)).await? && call("a", Some(300)).await? && call("b", None).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn dropped_cost_ends_the_cheaper_calls() -> anyhow::Result<()> {
+    let sections = "limits: {credits: {by: [client], limit: 1000, window: never}}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let call = async |client, hits| passes(&node, &["credits"], client, Some(hits)).await;
+    let mut served = 0;
+    while served < 5 && call("a", 10).await? {
+        call("a", 600).await?;
+        served += 1;
+    }
+    ensure!(served == 2 && call("b", 10).await?, "{served}");
     let error = node.wait_events("call_denied", 1).await?[0]["error"].to_string();
     ensure!(error.contains("600 hits") && error.contains("`overdraft: true`"), "{error}");
-    node.run_json(&words("credits add credits 202 --client a --id payment"))?;
-    ensure!(call("a", None).await?);
+    node.run_json(&words("credits add credits 220 --client a --id payment"))?;
+    ensure!(call("a", 10).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn billed_shadow_limit_denies_nothing() -> anyhow::Result<()> {
+    let sections = "limits:
+  rate: {by: [client], limit: 100, window: 365d}
+  trial: {by: [client], limit: 10, window: never, shadow: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    for (hits, expected) in [(Some(60), true), (Some(60), false), (None, true), (Some(5), true)] {
+        ensure!(passes(&node, &["rate", "trial"], "a", hits).await? == expected, "{hits:?}");
+    }
     Ok(())
 }
 
@@ -155,7 +184,7 @@ async fn cost_that_another_limit_denies_ends_them_too() -> anyhow::Result<()> {
   invoice: {by: [client], limit: 100000, window: year, metered: true}";
     let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
     let mut served = 0;
-    while served < 5 && passes(&node, &["rate", "invoice"], "a", None).await? {
+    while served < 5 && passes(&node, &["rate", "invoice"], "a", Some(2)).await? {
         passes(&node, &["rate", "invoice"], "a", Some(60)).await?;
         served += 1;
     }

@@ -24,7 +24,7 @@ use super::{TIMEOUT, call, items, words};
 use crate::cluster::feature_levels::{NEW, wait_level};
 
 const SECTIONS: &str = "limits:
-  monthly: {by: [client], limit: 40, window: month, time_zone: America/New_York, metered: true}
+  monthly: {by: [client], limit: 40, window: month, time_zone: America/New_York, metered: true, overdraft: false}
 tiers: {pro: {monthly: 130}}";
 
 /// A closed gate denies a request, and is often in another group than its client.

@@ -1,6 +1,7 @@
 //! A late cost or a retry is billed once, whatever happens between its attempts.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -14,7 +15,7 @@ use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 use tonic::transport::Endpoint;
 
-use super::{TIMEOUT, used, words};
+use super::{TIMEOUT, check, used, words};
 use crate::cluster::feature_levels::{NEW, wait_level};
 
 const SECTIONS: &str = "limits:
@@ -69,6 +70,54 @@ async fn agent_keeps_late_costs_while_its_node_is_away() -> anyhow::Result<()> {
         wait_used(|line| node.run_json(line), 1_305).await?;
     }
     Ok(())
+}
+
+/// Waits until a backlog in `dir` has a page.
+async fn wait_saved(dir: &Path) -> anyhow::Result<()> {
+    wait::until("a saved backlog", TIMEOUT, async || {
+        let mut entries = dir.read_dir().into_iter().flatten().flatten();
+        if entries.any(|it| it.path().join("0").is_file()) {
+            return Probe::Ready(());
+        }
+        Probe::NotYet(format!("none in {}", dir.display()))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killed_agent_loses_no_late_cost() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
+    let mut node = node.sections(SECTIONS).start().await?;
+    let dir = node.dir().join("agent");
+    std::fs::create_dir(&dir)?;
+    let mut agent = Agent::start(&dir, "x", &[node.decide_addr()], "", SECTIONS).await?;
+    node.kill()?;
+    ensure!(!report(agent.address("decide")?, 600).await?);
+    wait_saved(&dir).await?;
+    agent.process.kill()?;
+    node.start_again().await?;
+    agent.restart().await?;
+    wait_used(|line| node.run_json(line), 600).await?;
+    let metrics = String::from_utf8(node.admin_get("/metrics").await?.body.to_vec())?;
+    ensure!(metrics.lines().any(|it| it.contains("tokens") && it.ends_with(" 600")), "{metrics}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn late_cost_waits_for_room_in_the_store() -> anyhow::Result<()> {
+    let sections = |max| format!("{SECTIONS}counter_store: {{max_durable_counters: {max}}}");
+    let node = Tollgate::builder().node("data_dir: data");
+    let mut node = node.sections(&sections(2)).start().await?;
+    for client in ["a", "b"] {
+        ensure!(check(node.http_addr(), ["tokens", client], 1).await? == 200);
+    }
+    node.wait_events("durable_counters_full", 1).await?;
+    report(node.decide_addr(), 600).await?;
+    wait_saved(&node.dir().join("data")).await?;
+    node.kill()?;
+    node.set_sections(&sections(3));
+    node.start_again().await?;
+    wait_used(|line| node.run_json(line), 602).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

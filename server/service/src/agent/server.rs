@@ -8,7 +8,7 @@ use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use prost::Message as _;
 use tollgate_admin_api::role::Permission;
-use tollgate_core::descriptor::{Descriptor, Entry, INLINE_DOMAIN, Request as CoreRequest};
+use tollgate_core::descriptor::{Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_listen::call_peer;
 use tollgate_nodes::{StreamCall, tag_codec};
@@ -71,13 +71,6 @@ fn entries<'m>(
     descriptors.iter().map(|one| one.read_entries(bounds).filter(|_| is_valid)).collect()
 }
 
-fn descriptors<'e>(
-    descriptors: &[agent::Descriptor],
-    entries: &'e [Vec<Entry<'e>>],
-) -> Option<Vec<Descriptor<'e>>> {
-    descriptors.iter().zip(entries).map(|(one, entries)| one.read(entries)).collect()
-}
-
 /// The permission to name in an access error. For an invalid token, the more common one stands in.
 fn missing_permission(error: DecideError) -> Option<Permission> {
     let DecideError::Access(error) = error else { return None };
@@ -134,7 +127,7 @@ async fn decide_call(
     let overflowing = if message.is_route { message.overflowing_descriptors } else { 0 };
     let domain = if overflowing == 0 { &message.domain } else { NAMED_DOMAIN };
     let entries = entries(&shared.bounds, domain, wire).ok_or_else(malformed)?;
-    let descriptors = &descriptors(wire, &entries).ok_or_else(malformed)?;
+    let descriptors = &agent::Descriptor::read_all(wire, &entries).ok_or_else(malformed)?;
     let request = CoreRequest { domain, descriptors, hits_addend: message.hits_addend.into() };
     let deadline = Some(decider.clock().monotonic().plus(Duration::from_nanos(message.timeout)));
     // The poll of a waiting request is no decision.
@@ -306,7 +299,10 @@ impl AgentService {
             .zip(&wire)
             .map(|(lease, one)| entries(&shared.bounds, &lease.domain, one));
         let entries: Vec<_> = entries.map(Option::unwrap_or_default).collect();
-        let read = wire.iter().zip(&entries).map(|(one, entries)| descriptors(one, entries));
+        let read = wire
+            .iter()
+            .zip(&entries)
+            .map(|(one, entries)| agent::Descriptor::read_all(one, entries));
         let read: Vec<_> = read.map(Option::unwrap_or_default).collect();
         let active = shared.decider.snapshot();
         let requests = leases.iter().zip(&read).map(|(lease, descriptors)| {

@@ -8,6 +8,7 @@ use tollgate_core::descriptor::Request;
 use tollgate_proto::agent::DecideRequest;
 
 use super::Backlog;
+use super::report::{LateCost, Report};
 
 /// The cost of a call that waits for the ledger. Dropping it adds the cost to the backlog.
 pub(crate) struct CostGuard<'a> {
@@ -39,12 +40,13 @@ impl CostGuard<'_> {
 impl Drop for CostGuard<'_> {
     fn drop(&mut self) {
         let Some(request) = self.request else { return };
-        self.backlog.push_cost(DecideRequest {
+        let call = DecideRequest {
             domain: request.domain.to_owned(),
             late_descriptors: request.descriptors.iter().map(Into::into).collect(),
             hits_addend: tollgate_proto::large::saturate(request.hits_addend),
             bill: Some(self.tag.into()),
             ..DecideRequest::default()
-        });
+        };
+        self.backlog.add(Report::Cost(LateCost::new(self.tag.id, &call)));
     }
 }

@@ -11,7 +11,7 @@ use super::Backlog;
 
 /// The bills that the ledger must keep for this process.
 pub(super) struct OpenBills {
-    sender: u64,
+    pub(super) sender: u64,
     /// The latest sequence, and those that wait for a decision or a void.
     sequences: Mutex<(u64, BTreeSet<u64>)>,
 }

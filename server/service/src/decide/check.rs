@@ -94,8 +94,8 @@ impl Decider {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
         let may_overdraw = options.may_overdraw;
-        if plan.is_billed && may_overdraw && self.dropped_costs.find(&plan).is_some() {
-            out_of_line(|| self.deny_after_dropped_cost(&mut plan, &options)).await;
+        if plan.is_billed && may_overdraw && self.follows_cost(&plan) {
+            out_of_line(|| self.deny_after_cost(request, &mut plan, &options)).await;
         }
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),
@@ -141,7 +141,7 @@ impl Decider {
             self.reporter.count(&plan, &charged, active);
             if may_overdraw && names_cost(request) {
                 self.reporter.count_dropped(&plan, &charged, active);
-                self.dropped_costs.note(&plan, &charged);
+                self.note_costs(&plan, &charged);
             }
             self.reporter.observe_charged(observation, request, &plan, &charged);
         }
@@ -156,16 +156,29 @@ impl Decider {
         mut options: CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
         let credential = options.credential.take();
-        let charge = async {
-            match self.ledger.local() {
-                Some(local) => self.charge_local(local, plan, active, &options),
-                None => self.charge_replicated(plan, active, options).await,
-            }
-        };
+        let charge = self.charge_in_ledger(request, plan, active, options);
         permissions::guard(request, plan, credential.as_deref(), charge).await
     }
 
-    pub(super) fn charge_local<'a>(
+    /// Charges a plan wherever its counters are, without a lease.
+    pub(super) async fn charge_in_ledger<'a>(
+        &self,
+        request: &Request<'_>,
+        plan: &Plan<'a>,
+        active: &ActiveConfig,
+        options: CallOptions,
+    ) -> Result<ChargeResult<'a>, DecideError> {
+        match &self.ledger.backend {
+            Backend::Local(local) => self.charge_local(local, plan, active, &options),
+            Backend::Replicated(_) => self.charge_replicated(plan, active, options).await,
+            Backend::Agent(nodes) => {
+                let charged = self.charge_at_node(nodes, request, plan, active, None, options);
+                charged.await.map(|(charged, _)| charged)
+            }
+        }
+    }
+
+    fn charge_local<'a>(
         &self,
         local: &LocalLedger,
         plan: &Plan<'a>,
@@ -230,7 +243,7 @@ impl Decider {
         })
     }
 
-    pub(super) async fn charge_replicated<'a>(
+    async fn charge_replicated<'a>(
         &self,
         plan: &Plan<'a>,
         active: &ActiveConfig,

@@ -1,112 +1,134 @@
-//! Stops serving a counter for free after a billed limit without `overdraft` has dropped a cost.
+//! Stops serving a caller whose costs a billed limit without `overdraft` could drop.
 //!
-//! If each request asks with one hit and reports its cost afterwards, the costs that do not fit are
-//! dropped, and the rest of the budget buys a whole request for each hit. But the same calls could be
-//! prepaid requests with different prices, so the cost must not be billed either. Until it would fit,
-//! the counter that has denied it also denies calls of one hit, and the log names the setting.
+//! Such a limit charges every cost that fits, which is right whether the cost precedes its request or
+//! follows it. But if costs follow, a cheap call can admit a request whose cost will not fit. So once
+//! a counter has got a cost, it denies the calls that name none. Once it has denied a cost, it also
+//! denies the smaller ones until that cost would fit. The log names the setting that ends both.
 
-use std::collections::HashMap;
-
-use parking_lot::Mutex;
+use dashmap::DashMap;
 use tollgate_core::command::{Atomicity, Call, ChargeOp, Command, Reply};
 use tollgate_core::decision::Code;
-use tollgate_core::descriptor::Charge;
+use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::Key;
 use tollgate_core::limit::{Limit, Overdraft};
 use tollgate_core::plan::{Operation, Plan};
 
 use super::check::ChargeResult;
+use super::late_costs::{has_late_cost, names_cost};
 use super::{CallOptions, Decider};
 use crate::snapshot::ActiveConfig;
 
-/// Counters that are remembered. One that is forgotten drops one more cost.
-const COUNTERS_MAX: usize = 65_536;
-
-/// The hits of each counter's last dropped cost, as far as this process has seen them.
+/// The counters that have got a cost, as far as this process has seen them. Each has the hits of the
+/// last cost that it has denied, or zero.
 #[derive(Default)]
-pub(super) struct DroppedCosts(Mutex<HashMap<Key, u64>>);
+pub(super) struct SeenCosts(DashMap<Key, u64, foldhash::fast::RandomState>);
 
-impl DroppedCosts {
-    /// Notes the counters that have denied a call, if a bill has lost its cost with that.
-    pub(super) fn note(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>) {
-        if charged.decision.overall != Code::OverLimit || limit_that_may_drop(plan).is_none() {
+impl Decider {
+    /// Notes the counters of a call that names a cost.
+    pub(super) fn note_costs(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>) {
+        if self.limit_that_may_drop(plan).is_none() {
             return;
         }
+        let is_denied = charged.decision.overall == Code::OverLimit;
         for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
             let Charge::Hits(hits @ 2..) = operation.charge else { continue };
             let is_shadow = operation.limit.is_some_and(|limit| limit.shadow);
-            if !outcome.over || is_shadow || ActiveConfig::is_barred(operation) {
+            if is_shadow || ActiveConfig::is_barred(operation) {
                 continue;
             }
-            // The next window must end the denial, also if the cost is more than a whole quota.
-            let quota = &operation.quota;
-            let needed = if quota.window.is_endless() { hits } else { hits.min(quota.burst()) };
-            let mut all = self.0.lock();
-            if all.len() >= COUNTERS_MAX {
-                all.clear();
+            if is_denied && outcome.over {
+                // The next window must end the denial, also if the cost is more than a whole quota.
+                let quota = &operation.quota;
+                let needed = if quota.window.is_endless() { hits } else { hits.min(quota.burst()) };
+                self.note_counter(operation.key, needed);
+            } else if may_drop(operation) && !self.seen_costs.0.contains_key(&operation.key) {
+                self.note_counter(operation.key, 0);
             }
-            all.insert(operation.key, needed);
         }
     }
 
-    /// In a call of one hit, the first operation whose counter has denied a dropped cost, and the hits
-    /// of that cost.
-    pub(super) fn find(&self, plan: &Plan<'_>) -> Option<(usize, u64)> {
-        limit_that_may_drop(plan)?;
-        if !plan.operations.iter().all(|it| matches!(it.charge, Charge::Hits(0 | 1))) {
+    fn note_counter(&self, key: Key, dropped: u64) {
+        let counters = &self.seen_costs.0;
+        // A counter that is forgotten admits one more request, and is noted again with its cost.
+        if counters.insert(key, dropped).is_none() && counters.len() > self.room.max() {
+            counters.clear();
+        }
+    }
+
+    /// Whether [`Self::deny_after_cost`] may deny this call.
+    pub(super) fn follows_cost(&self, plan: &Plan<'_>) -> bool {
+        self.limit_that_may_drop(plan).is_some()
+            && plan.operations.iter().any(|it| self.seen_costs.0.contains_key(&it.key))
+    }
+
+    /// Denies a call that may admit a request whose cost would be dropped.
+    pub(super) async fn deny_after_cost(
+        &self,
+        request: &Request<'_>,
+        plan: &mut Plan<'_>,
+        options: &CallOptions,
+    ) {
+        let Some(limit) = self.limit_that_may_drop(plan) else { return };
+        if has_late_cost(plan) {
+            return;
+        }
+        for operation in &plan.operations {
+            let Some(dropped) = self.seen_costs.0.get(&operation.key).map(|it| *it) else {
+                continue;
+            };
+            let finding = if may_drop(operation) && !names_cost(request) {
+                "gets calls with and without `hits_addend`".to_owned()
+            } else if self.is_still_dropped(operation, dropped, options).await {
+                format!("has dropped a cost of {dropped} hits")
+            } else {
+                continue;
+            };
+            self.log_missing_overdraft(limit, &finding, options.source.as_ref());
+            plan.deny_all();
+            return;
+        }
+    }
+
+    /// Whether a counter may take the operation's hits, although it would deny `dropped` again.
+    async fn is_still_dropped(
+        &self,
+        operation: &Operation<'_>,
+        dropped: u64,
+        options: &CallOptions,
+    ) -> bool {
+        if !matches!(operation.charge, Charge::Hits(hits) if hits < dropped) {
+            return false;
+        }
+        let charge = Charge::Hits(dropped);
+        let cost = ChargeOp { charge, ..operation.to_charge_op(self.secret()) };
+        let preview = Command::Preview { charges: vec![cost], atomicity: Atomicity::Independent };
+        let reply = self.ledger.execute(Call::new(preview), options.deadline).await;
+        // The call itself meets the same outage.
+        let Ok(Reply::Previewed { peeked, outcomes }) = reply.map(|it| it.reply) else {
+            return false;
+        };
+        if outcomes.iter().all(|it| !it.over) {
+            self.note_counter(operation.key, 0);
+            return false;
+        }
+        // An exhausted counter denies the call itself, and tells the client for how long.
+        peeked.iter().all(|it| it.remaining > 0)
+    }
+
+    /// A billed limit of the plan that would drop a denied cost without being told to.
+    fn limit_that_may_drop<'a>(&self, plan: &Plan<'a>) -> Option<&'a Limit> {
+        // An agent leaves this to its node, whose file may have the setting already.
+        if self.nodes().is_some() {
             return None;
         }
-        let all = self.0.lock();
-        for (at, operation) in plan.operations.iter().enumerate() {
-            if let Some(hits) = all.get(&operation.key) {
-                return Some((at, *hits));
-            }
-        }
-        None
+        plan.operations.iter().find(|it| may_drop(it))?.limit
     }
 }
 
-impl Decider {
-    /// Denies a call of one hit, if a dropped cost still does not fit one of its counters.
-    pub(super) async fn deny_after_dropped_cost(&self, plan: &mut Plan<'_>, options: &CallOptions) {
-        while let Some((at, hits)) = self.dropped_costs.find(plan) {
-            let operation = &plan.operations[at];
-            let cost =
-                ChargeOp { charge: Charge::Hits(hits), ..operation.to_charge_op(self.secret()) };
-            let preview =
-                Command::Preview { charges: vec![cost], atomicity: Atomicity::Independent };
-            let reply = self.ledger.execute(Call::new(preview), options.deadline).await;
-            // The call itself meets the same outage.
-            let Ok(Reply::Previewed { peeked, outcomes }) = reply.map(|it| it.reply) else {
-                return;
-            };
-            // An exhausted counter denies the call itself, and tells the client for how long.
-            if peeked.iter().any(|it| it.remaining == 0) {
-                return;
-            }
-            if let Some(limit) = limit_that_may_drop(plan)
-                && outcomes.iter().any(|it| it.over)
-            {
-                let finding = format!("has dropped a cost of {hits} hits");
-                self.log_missing_overdraft(limit, &finding, options.source.as_ref());
-                plan.deny_all();
-                return;
-            }
-            self.dropped_costs.0.lock().remove(&operation.key);
-        }
-    }
-}
-
-/// A billed limit of the plan that would drop a denied cost without being told to.
-fn limit_that_may_drop<'a>(plan: &Plan<'a>) -> Option<&'a Limit> {
-    for Operation { limit, quota, .. } in &plan.operations {
-        if let Some(limit) = *limit
-            && limit.overdraft == Overdraft::Commits
-            && quota.is_billed()
-            && !quota.records_debt()
-        {
-            return Some(limit);
-        }
-    }
-    None
+fn may_drop(operation: &Operation<'_>) -> bool {
+    let Some(limit) = operation.limit else { return false };
+    limit.overdraft == Overdraft::Commits
+        && !limit.shadow
+        && operation.quota.is_billed()
+        && !operation.quota.overdraws()
 }

@@ -12,7 +12,7 @@ use tollgate_core::plan::Operation;
 use crate::events::{self, log};
 use crate::ledger::Ledger;
 
-/// Late costs may exceed the bound by this part of it.
+/// Late costs may exceed the bound by this part of it. Further ones wait in the backlog.
 const RESERVE_DIVISOR: usize = 8;
 
 /// The room for new durable counters.
@@ -53,6 +53,10 @@ impl DurableRoom {
                 "requests that need a new durable counter fail; raise `counter_store.max_durable_counters`"
             );
         }
+    }
+
+    pub(super) const fn max(&self) -> usize {
+        self.max
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -7,7 +7,7 @@
 //! The protocol does not tell the two apart, so the limit's `overdraft` must. A proxy that reports
 //! costs afterwards asks for each request with zero hits. A limit without the setting denies that
 //! call, so that nothing is served whose cost it would drop. `dropped_costs.rs` deals with a proxy
-//! that asks with one hit.
+//! that asks with more hits.
 
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft};
@@ -27,6 +27,11 @@ pub(super) fn names_cost(request: &Request<'_>) -> bool {
 /// Whether the operation has hits for a bill, which count whatever the verdict is.
 pub(super) fn is_late_cost(operation: &Operation<'_>) -> bool {
     operation.quota.is_billed() && has_hits(operation) && has_overdraft(operation)
+}
+
+/// Whether a call has a cost that its limit declares late, which no refusal of the call may drop.
+pub(super) fn has_late_cost(plan: &Plan<'_>) -> bool {
+    plan.operations.iter().any(|it| is_late_cost(it) && it.charge != Charge::Hits(1))
 }
 
 const fn has_hits(operation: &Operation<'_>) -> bool {
@@ -51,6 +56,7 @@ impl Decider {
         if self.nodes().is_none()
             && !active.responses.modes.shadow
             && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
+            && !has_late_cost(plan)
         {
             self.log_missing_overdraft(limit, "got `hits_addend: 0`", source);
             plan.deny_all();
@@ -82,11 +88,15 @@ impl Decider {
     /// Whether a call of zero hits asks for a request whose cost would need a new durable counter,
     /// while there is no room for one.
     pub(super) fn lacks_room_for_cost(&self, plan: &Plan<'_>) -> bool {
-        self.room.is_full()
-            && plan.operations.iter().any(|it| {
-                let is_asked = it.charge == Charge::Hits(0) && has_overdraft(it);
-                is_asked && it.quota.is_billed() && self.ledger.lacks_account(it)
-            })
+        plan.operations.iter().any(|it| {
+            let is_asked = it.charge == Charge::Hits(0) && has_overdraft(it);
+            is_asked && it.quota.is_billed() && self.lacks_room(it)
+        })
+    }
+
+    /// Whether the operation would need a new durable counter, while there is no room for one.
+    pub(super) fn lacks_room(&self, operation: &Operation<'_>) -> bool {
+        self.room.is_full() && self.ledger.lacks_account(operation)
     }
 
     #[cold]

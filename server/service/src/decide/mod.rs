@@ -47,7 +47,7 @@ pub use self::call_options::CallOptions;
 use self::check::ChargeResult;
 pub use self::check::CheckResult;
 pub use self::clock_repair::ClockRepair;
-use self::dropped_costs::DroppedCosts;
+use self::dropped_costs::SeenCosts;
 use self::durable_room::DurableRoom;
 use self::origins::OriginLimiter;
 pub use self::permissions::Credential;
@@ -86,7 +86,7 @@ pub struct Decider {
     backlog: Arc<Backlog>,
     slot_queue: SlotQueue,
     refusals: RefusalLog,
-    dropped_costs: DroppedCosts,
+    seen_costs: SeenCosts,
 }
 
 impl Decider {
@@ -148,7 +148,7 @@ impl Decider {
             called_nodes,
             backlog: Arc::default(),
             refusals: RefusalLog::default(),
-            dropped_costs: DroppedCosts::default(),
+            seen_costs: SeenCosts::default(),
             agents: AgentCensus::default(),
             leases: LeaseBroker::new(Arc::clone(&ledger)),
             origins: OriginLimiter::new(RESERVATIONS_MAX, OriginBounds::default()),

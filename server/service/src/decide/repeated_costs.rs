@@ -4,15 +4,15 @@
 //! bill, and a repeat replaces whatever an earlier attempt has paid.
 
 use tollgate_core::command::{Atomicity, Call, Command, DecisionTag};
-use tollgate_core::descriptor::{Entry, Request};
+use tollgate_core::descriptor::Request;
+use tollgate_core::limit::Storage;
 use tollgate_core::plan::Plan;
-use tollgate_proto::agent::DecideRequest;
+use tollgate_proto::agent::{DecideRequest, Descriptor};
 
-use super::check::ChargeResult;
+use super::check::{ChargeResult, outcomes_of};
 use super::late_costs::{is_late_cost, names_cost};
 use super::unknown_limits::has_unknown_limit;
 use super::{CallOptions, DecideError, Decider};
-use crate::ledger::Backend;
 use crate::snapshot::ActiveConfig;
 
 impl Decider {
@@ -30,7 +30,7 @@ impl Decider {
         }
         let only_node_knows = self.nodes().is_some() && has_unknown_limit(request, plan);
         let has_cost = only_node_knows || plan.operations.iter().any(is_late_cost);
-        has_cost && !request.has_refund_or_override()
+        has_cost && !request.has_refund_or_override() && self.ledger.pays_bills_once()
     }
 
     /// Charges such a call, or else leaves it to the backlog.
@@ -43,17 +43,9 @@ impl Decider {
     ) -> Result<ChargeResult<'a>, DecideError> {
         let guard = self.backlog.open_cost(request);
         options.bill = Some(guard.tag());
-        let charged = match &self.ledger.backend {
-            Backend::Local(local) => self.charge_local(local, plan, active, &options),
-            Backend::Replicated(_) => self.charge_replicated(plan, active, options).await,
-            Backend::Agent(nodes) => {
-                let charged = self.charge_at_node(nodes, request, plan, active, None, options);
-                charged.await.map(|(charged, _)| charged)
-            }
-        };
-        match charged {
-            Err(error) if error.may_pass() && has_unknown_limit(request, plan) => Err(error),
-            Err(error) if error.may_pass() => self.fall_back(plan, active, error, false),
+        match self.charge_in_ledger(request, plan, active, options).await {
+            Err(error) if error.is_retryable() && has_unknown_limit(request, plan) => Err(error),
+            Err(error) if error.is_retryable() => self.fall_back(plan, active, error, false),
             answered => {
                 guard.close();
                 answered
@@ -78,17 +70,11 @@ impl Decider {
         }
         let bill = cost.bill.ok_or(DecideError::Internal)?;
         let bill = bill.try_into().map_err(|_| DecideError::Internal)?;
-        let mut entries = Vec::new();
-        for descriptor in &cost.late_descriptors {
-            let all = descriptor.entries.iter().map(|it| Entry { key: &it.key, value: &it.value });
-            entries.push(Vec::from_iter(all));
-        }
-        let mut descriptors = Vec::new();
-        for (descriptor, entries) in cost.late_descriptors.iter().zip(&entries) {
-            descriptors.push(descriptor.read(entries).ok_or(DecideError::Internal)?);
-        }
+        let wire = &cost.late_descriptors;
+        let entries = Vec::from_iter(wire.iter().map(Descriptor::core_entries));
+        let descriptors = &Descriptor::read_all(wire, &entries).ok_or(DecideError::Internal)?;
         let hits_addend = cost.hits_addend.into();
-        let request = Request { domain: &cost.domain, descriptors: &descriptors, hits_addend };
+        let request = Request { domain: &cost.domain, descriptors, hits_addend };
         if request.has_refund_or_override() {
             return Err(DecideError::Internal);
         }
@@ -97,15 +83,21 @@ impl Decider {
             return Err(DecideError::NotLoaded);
         }
         let options = CallOptions { may_overdraw: true, ..CallOptions::default() };
-        let plan = options.plan(self, &active, &request);
-        let mut charges = Vec::new();
+        let mut plan = options.plan(self, &active, &request);
         // Other limits have followed their `on_unavailable`, and their windows may have ended.
-        for operation in plan.operations.iter().filter(|it| is_late_cost(it)) {
-            charges.push(operation.to_charge_op(self.secret()));
+        plan.operations.retain(|it| is_late_cost(it));
+        for operation in &plan.operations {
+            // A cost that waits for room must not keep the log busy.
+            if operation.quota.storage == Storage::DurableIfPresent && self.lacks_room(operation) {
+                return Err(DecideError::LedgerFull);
+            }
         }
+        let charges = plan.charges(self.secret());
         let command = Command::Charge { charges, atomicity: Atomicity::All };
         let call = Call { decision: Some(tag), bill: Some(bill), ..Call::new(command) };
-        self.ledger.execute(call, None).await?;
+        let executed = self.ledger.execute(call, None).await?;
+        let outcomes = outcomes_of(executed.reply, &plan)?;
+        self.reporter.count_outcomes(&plan, &outcomes, executed.at, &active, |_, _| true);
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft, Quota, level};
 use tollgate_core::plan::{Label, Operation, Plan};
 use tollgate_core::reservation::Reservation;
 use tollgate_core::store::{Cost, Part};
+use tollgate_core::time::Now;
 use tollgate_telemetry::activity::Charge;
 use tollgate_telemetry::metrics;
 use tollgate_telemetry::statistics::{LimitRegistry, LimitStats, Origin, Statistics};
@@ -194,9 +195,25 @@ impl Reporter {
         active: &ActiveConfig,
         counts: impl Fn(&Operation<'_>, &Outcome) -> bool,
     ) {
-        let (names, near_limit_ratio) =
-            (&self.statistics.limits, active.responses.near_limit_ratio);
-        for (operation, outcome) in plan.operations.iter().zip(&charged.outcomes) {
+        self.count_outcomes(plan, &charged.outcomes, charged.now, active, counts);
+        if charged.decision.shadowed {
+            self.statistics.count_shadowed();
+        }
+    }
+
+    /// Counts the hits of each operation that `counts` selects.
+    #[inline]
+    pub(super) fn count_outcomes(
+        &self,
+        plan: &Plan<'_>,
+        outcomes: &[Outcome],
+        now: Now,
+        active: &ActiveConfig,
+        counts: impl Fn(&Operation<'_>, &Outcome) -> bool,
+    ) {
+        let names = &self.statistics.limits;
+        let near_limit_ratio = active.responses.near_limit_ratio;
+        for (operation, outcome) in plan.operations.iter().zip(outcomes) {
             if !counts(operation, outcome) {
                 continue;
             }
@@ -217,12 +234,8 @@ impl Reporter {
             if outcome.over && operation.quota.overdraws() {
                 count_debt(stats, &operation.quota, outcome);
             }
-            let now = charged.now.epoch;
-            let charge = Charge { operation, outcome, tally, near_limit_ratio, now };
+            let charge = Charge { operation, outcome, tally, near_limit_ratio, now: now.epoch };
             self.activity.count_charge(stats, &charge);
-        }
-        if charged.decision.shadowed {
-            self.statistics.count_shadowed();
         }
     }
 }

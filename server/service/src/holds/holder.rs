@@ -2,7 +2,7 @@
 //!
 //! A request owns a [`Hold`], whose drop ends it, so no way in which a request ends leaks a slot.
 //! Updates are repeated until the ledger has taken them, or until expiry has made them needless.
-//! An end with costs never becomes needless, and moves to the [`Backlog`] instead.
+//! An end with costs never becomes needless, so its first failure moves it to the [`Backlog`].
 
 use std::hash::BuildHasher as _;
 use std::net::IpAddr;
@@ -249,15 +249,15 @@ impl Holder {
         for (sent, result) in batch.iter().zip(results) {
             let Pending { update, until, is_repeated, .. } = sent;
             let is_lost = match (result, &update.action) {
-                (UpdateResult::Failed, _) if now < *until => {
-                    let (update, due) = (update.clone(), now.plus(RETRY_INTERVAL));
-                    let unreported = sent.unreported.clone();
-                    let again = Pending { update, due, is_repeated: true, unreported, ..*sent };
-                    state.pending.push(again);
-                    false
-                }
                 (UpdateResult::Failed, _) if sent.has_costs => {
                     self.backlog.push(update.clone());
+                    false
+                }
+                (UpdateResult::Failed, _) if now < *until => {
+                    let (update, due) = (update.clone(), now.plus(RETRY_INTERVAL));
+                    let unreported = Vec::new();
+                    let again = Pending { update, due, is_repeated: true, unreported, ..*sent };
+                    state.pending.push(again);
                     false
                 }
                 (UpdateResult::Failed, HoldAction::Settle(_)) => true,

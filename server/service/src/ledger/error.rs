@@ -132,8 +132,8 @@ impl DecideError {
     }
 
     /// Whether the same call can succeed later, when an outage has ended or an operator has acted.
-    pub(crate) fn may_pass(self) -> bool {
-        self.is_outage() || self == Self::AgentRefused
+    pub(crate) fn is_retryable(self) -> bool {
+        self.is_outage() || matches!(self, Self::AgentRefused | Self::LedgerFull)
     }
 
     /// Whether something may have been executed, as far as the error alone can tell.
