@@ -94,6 +94,7 @@ async fn launch(config: &Path) -> anyhow::Result<Process> {
     let mut command = binary::command()?;
     command.args(["agent", "--config"]).arg(config);
     command.env(ADMIN_SOCKET_VARIABLE, config.with_extension("admin"));
+    command.env("STATE_DIRECTORY", config.with_extension("state"));
     let mut process = Process::start("agent", &mut command)?;
     let ready = wait::until("a ready agent", START_TIMEOUT, async || match process.exited() {
         Ok(Some(exit)) => Probe::Never(format!("it ended with {exit}")),

@@ -109,6 +109,12 @@ impl StateDirs {
         Some(self.marks.as_ref()?.join(name))
     }
 
+    /// How the paths start under which the edge or agent with this admin socket keeps its backlog.
+    pub fn backlog_of(&self, socket: &Path) -> Option<PathBuf> {
+        let name = format!("costs-{}", short_hash(self.absolute(socket).as_os_str().as_bytes()));
+        Some(self.service.as_ref().or(self.user.as_ref())?.join(name))
+    }
+
     /// Nodes without a file differ in their addresses, or in their limits.
     fn default_for_variables(&self, config: &Config) -> Option<DefaultDir> {
         if let Some(service) = &self.service {

@@ -89,14 +89,19 @@ fn create_root(default: &DefaultDir) -> io::Result<()> {
     write_atomic(&default.root, OWNER_FILE, text.as_bytes())
 }
 
+/// The place for the backlog of the edge or agent with this admin socket, if the machine has a
+/// lasting one. A socket's own directory is emptied by a reboot, and by systemd at every stop.
+pub(super) fn of_backlog(socket: &Path) -> Option<PathBuf> {
+    let prefix = StateDirs::from_variables(std::env::var_os).backlog_of(socket)?;
+    let existing = prefix.ancestors().find(|it| it.is_dir())?;
+    access(existing, Access::WRITE_OK | Access::EXEC_OK).ok()?;
+    if lacks_volume(&prefix) { None } else { Some(prefix) }
+}
+
 /// Refuses a directory in a container's own file system.
 fn require_volume(root: &Path, key: &str) -> anyhow::Result<()> {
-    if std::env::var_os(REQUIRE_VOLUME).is_none_or(|value| value != "true") {
-        return Ok(());
-    }
     let root = std::path::absolute(root).with_context(|| format!("cannot use `{key}`"))?;
-    let device = |path: &Path| Some(path.metadata().ok()?.dev());
-    if root.ancestors().find_map(device) == device(Path::new("/")) {
+    if lacks_volume(&root) {
         bail!(
             "the data directory {} is on no volume, so it would be deleted with the container; {}",
             root.display(),
@@ -104,6 +109,13 @@ fn require_volume(root: &Path, key: &str) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Whether this absolute path is in a container's own file system.
+fn lacks_volume(path: &Path) -> bool {
+    let device = |path: &Path| Some(path.metadata().ok()?.dev());
+    std::env::var_os(REQUIRE_VOLUME).is_some_and(|value| value == "true")
+        && path.ancestors().find_map(device) == device(Path::new("/"))
 }
 
 fn remedies(key: &str) -> String {

@@ -228,11 +228,16 @@ fn open_backlog<'a>(
     sockets: &Sockets,
     decider: &'a Decider,
 ) -> LedgerSender<'a> {
-    let in_data =
-        data_dir::of_process(config, start.role, &start.name).map(|dir| dir.join("costs"));
-    if let Some(prefix) = in_data.or_else(|| beside_socket(sockets, "costs")) {
-        decider.backlog().save_at(&prefix);
+    let mut places = Vec::new();
+    if let Some(dir) = data_dir::of_process(config, start.role, &start.name) {
+        places.push(dir.join("costs"));
+    } else {
+        if let Some(socket) = sockets.admin_socket.as_ref().filter(|_| start.role != Role::Node) {
+            places.extend(data_dir::of_backlog(socket.path()));
+        }
+        places.extend(beside_socket(sockets, "costs"));
     }
+    decider.backlog().save_at(places);
     LedgerSender { decider, decided_by: start.rollouts.decided_by() }
 }
 

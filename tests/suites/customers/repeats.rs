@@ -88,12 +88,10 @@ async fn wait_saved(dir: &Path) -> anyhow::Result<()> {
 async fn killed_agent_loses_no_late_cost() -> anyhow::Result<()> {
     let node = Tollgate::builder().node("data_dir: data").decide("permissions: [agent]");
     let mut node = node.sections(SECTIONS).start().await?;
-    let dir = node.dir().join("agent");
-    std::fs::create_dir(&dir)?;
-    let mut agent = Agent::start(&dir, "x", &[node.decide_addr()], "", SECTIONS).await?;
+    let mut agent = Agent::start(node.dir(), "x", &[node.decide_addr()], "", SECTIONS).await?;
     node.kill()?;
     ensure!(!report(agent.address("decide")?, 600).await?);
-    wait_saved(&dir).await?;
+    wait_saved(&node.dir().join("x.state")).await?;
     agent.process.kill()?;
     node.start_again().await?;
     agent.restart().await?;

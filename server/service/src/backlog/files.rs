@@ -20,8 +20,8 @@ const FILE_BYTES_MAX: u64 = 512 << 20;
 
 /// The files of one process.
 pub(super) struct Files {
-    /// How the path of every process's backlog starts.
-    prefix: PathBuf,
+    /// How the paths of backlogs start.
+    places: Vec<PathBuf>,
     dir: PathBuf,
     lock: Option<File>,
     /// The pages that have a file.
@@ -31,14 +31,10 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn new(prefix: &Path, sender: u64) -> Self {
-        Self {
-            prefix: prefix.to_owned(),
-            dir: prefix.with_added_extension(format!("{sender:016x}")),
-            lock: None,
-            pages: BTreeSet::new(),
-            taken_over: Vec::new(),
-        }
+    /// Files in the first of these places; `None` without any.
+    pub(super) fn new(places: Vec<PathBuf>, sender: u64) -> Option<Self> {
+        let dir = places.first()?.with_added_extension(format!("{sender:016x}"));
+        Some(Self { places, dir, lock: None, pages: BTreeSet::new(), taken_over: Vec::new() })
     }
 
     pub(super) fn dir(&self) -> &Path {
@@ -77,7 +73,7 @@ impl Files {
             let lock = File::open(&self.dir)?;
             lock.try_lock()?;
             self.lock = Some(lock);
-            File::open(self.parent())?.sync_all()?;
+            File::open(parent(&self.dir))?.sync_all()?;
         }
         write_atomic(&self.dir, &name, &report::encode(reports))?;
         self.pages.insert(page);
@@ -88,11 +84,7 @@ impl Files {
     /// now is left for the next call.
     pub(super) fn take_over(&mut self) -> Vec<Report> {
         let mut reports = Vec::new();
-        for entry in fs::read_dir(self.parent()).into_iter().flatten().flatten() {
-            let path = entry.path();
-            if !self.is_other_backlog(&path) {
-                continue;
-            }
+        for path in self.places.iter().flat_map(|place| list_backlogs(place)) {
             let Ok(lock) = File::open(&path) else { continue };
             if lock.try_lock().is_ok()
                 && let Ok(found) = read_backlog(&path)
@@ -111,21 +103,27 @@ impl Files {
     pub(super) fn delete_taken_over(&mut self) {
         self.taken_over.retain(|(path, _)| remove(path).is_err());
     }
+}
 
-    fn is_other_backlog(&self, path: &Path) -> bool {
-        let name = self.prefix.file_name();
-        let sender = path.extension().and_then(|it| it.to_str());
-        let has_sender =
-            sender.is_some_and(|it| it.len() == 16 && u64::from_str_radix(it, 16).is_ok());
-        let is_backlog = path.file_name() == name || has_sender && path.file_stem() == name;
-        is_backlog && path.file_name() != self.dir.file_name()
-    }
-
-    fn parent(&self) -> &Path {
-        match self.prefix.parent() {
-            Some(parent) if !parent.is_empty() => parent,
-            _ => Path::new("."),
+/// The backlogs whose paths start with `place`, of running processes too.
+fn list_backlogs(place: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(parent(place)).into_iter().flatten().flatten() {
+        let path = entry.path();
+        let sender = path.extension().and_then(|it| it.to_str()).unwrap_or_default();
+        let has_sender = sender.len() == 16 && u64::from_str_radix(sender, 16).is_ok();
+        let name = if has_sender { path.file_stem() } else { path.file_name() };
+        if name == place.file_name() {
+            found.push(path);
         }
+    }
+    found
+}
+
+fn parent(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if !parent.is_empty() => parent,
+        _ => Path::new("."),
     }
 }
 

@@ -10,7 +10,7 @@ mod queue;
 mod report;
 
 use std::io;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -71,9 +71,12 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Keeps the backlog on the disk, under a path that starts with `prefix`. Call it once.
-    pub fn save_at(&self, prefix: &Path) {
-        self.files.get_or_init(|| Mutex::new(Files::new(prefix, self.bills.sender)));
+    /// Keeps the backlog under a path that starts with the first of `places`, and takes over those
+    /// in all of them. Call it once.
+    pub fn save_at(&self, places: Vec<PathBuf>) {
+        if let Some(files) = Files::new(places, self.bills.sender) {
+            self.files.get_or_init(|| Mutex::new(files));
+        }
     }
 
     /// Adds the end of a request.
@@ -191,9 +194,9 @@ impl Backlog {
         let backlog = Arc::clone(self);
         let run = move || match backlog.files.get() {
             Some(files) => work(&backlog, &mut files.lock()),
-            None => {
-                Err(io::Error::other("this process has neither a data directory nor a socket file"))
-            }
+            None => Err(io::Error::other(
+                "this process has neither a state directory nor a socket file",
+            )),
         };
         spawn_blocking(run).await?
     }

@@ -1,6 +1,7 @@
 //! A backlog outlasts an outage, a restart and a kill.
 
 use std::fs;
+use std::path::Path;
 
 use tollgate_core::bill::BillTag;
 use tollgate_core::command::{FinalCost, HoldAction};
@@ -36,7 +37,7 @@ impl Sender for Ledger {
 
 fn backlog_in(dir: &Path) -> Arc<Backlog> {
     let backlog = Arc::new(Backlog::default());
-    backlog.save_at(&dir.join("costs"));
+    backlog.save_at(vec![dir.join("costs")]);
     backlog
 }
 
