@@ -66,18 +66,14 @@ impl Client {
 
     /// The client's months for a command that is sent at `now`.
     ///
-    /// No month reaches back beyond the one that ran when the billing day changed. A limit's first
+    /// On a bill, no month reaches back beyond the one that ran when the billing day changed. A limit's first
     /// use would otherwise be dated in a period that is already invoiced.
     pub fn months(&self, calendar: &(dyn Calendar + 'static), now: Wall) -> Period {
         let mut period = calendar.period_for_command(now, self.billing_day.unwrap_or(1));
         for (day, end) in &self.earlier_billing_days {
-            let [start, next_start, _] = period.boundaries;
-            if Period::boundary(*end) <= start {
-                continue;
-            }
-            let [earlier_start, ..] = calendar.period(*end, *day).boundaries;
-            if (start..next_start).contains(&earlier_start) {
-                period.boundaries[0] = earlier_start;
+            if Period::boundary(*end) > period.boundaries[0] {
+                let [earlier_start, ..] = calendar.period(*end, *day).boundaries;
+                period.delay_until(earlier_start);
             }
         }
         period

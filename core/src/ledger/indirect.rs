@@ -188,6 +188,7 @@ fn align_windows(first: &Counter, second: &Counter, quota: &mut Quota) {
     if second.window().is_some_and(|own| own != window) {
         let next_end = quota.window_at(window.end).end;
         quota.period.boundaries = [window.start, window.end, next_end].map(Period::boundary);
+        quota.period.delay = 0;
     }
 }
 

@@ -64,7 +64,7 @@ fn overage_has_the_window_of_its_allowance() {
     let today = Period::boundary(ledger.wait(DAY * 40).replica.latest().epoch);
     let months = |days: [i32; 3], hits| {
         let boundaries = days.map(|days| today.saturating_add_signed(days * 86_400));
-        let period = Period { boundaries, utc_offset: 0 };
+        let period = Period { boundaries, utc_offset: 0, delay: 0 };
         let month = Quota::per_window(5, Window::calendar(Unit::Month));
         let quota = Quota { period, is_metered: true, ..durable(month) };
         pair_of(quota, quota, hits)

@@ -51,9 +51,27 @@ pub struct Period {
     pub boundaries: [u32; 3],
     /// The zone's offset from UTC, in minutes.
     pub utc_offset: i16,
+    /// The minutes by which the first window starts late on a bill. Its quota is for its full length.
+    pub delay: u16,
 }
 
 impl Period {
+    /// Lets the first window start on a bill no earlier than at this boundary, if it contains that.
+    pub fn delay_until(&mut self, boundary: u32) {
+        let [first, second, _] = self.boundaries;
+        if (first..second).contains(&boundary)
+            && let Ok(minutes) = u16::try_from((boundary - first) / 60)
+        {
+            self.delay = self.delay.max(minutes);
+        }
+    }
+
+    /// The start on a bill of the window that starts at `start` and contains `at`.
+    pub(crate) fn billed_start(&self, start: Wall, at: Wall) -> Wall {
+        let delayed = start.plus(Duration::from_secs(u64::from(self.delay) * 60));
+        if start == wall(self.boundaries[0]) && delayed <= at { delayed } else { start }
+    }
+
     /// A time as an element of [`Self::boundaries`].
     pub fn boundary(at: Wall) -> u32 {
         u32::try_from(at.as_nanos() / NANOS_PER_SECOND).unwrap_or(u32::MAX)

@@ -257,8 +257,11 @@ fn durable_command() -> impl Strategy<Value = Command> {
         let window =
             [Window::from_unit(Unit::Second), Window::calendar(Unit::Month), Window::ENDLESS];
         let storage = if variant == 1 { Storage::DurableIfPresent } else { Storage::Durable };
-        let period =
-            Period { boundaries: [0, kind as u32 % 2, kind as u32 % 2 * 3], utc_offset: 0 };
+        let period = Period {
+            boundaries: [0, kind as u32 % 2, kind as u32 % 2 * 3],
+            utc_offset: 0,
+            delay: 0,
+        };
         let plain = Quota::per_window(5, window[kind as usize]);
         let quota = Quota { period, storage, is_metered: true, notifies: true, ..plain };
         let charge = if variant == 0 { Charge::Refund(hits) } else { Charge::Hits(hits) };

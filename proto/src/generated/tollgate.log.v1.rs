@@ -291,6 +291,9 @@ pub struct LongTerm {
     /// See Quota.follows_level_5.
     #[prost(bool, tag = "13")]
     pub follows_level_23: bool,
+    /// The minutes by which the first window starts late on a bill. Ignored below feature level 24.
+    #[prost(uint32, tag = "14")]
+    pub delay: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Combiner {

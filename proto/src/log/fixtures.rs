@@ -132,7 +132,7 @@ pub(super) fn any_charge_op() -> impl Strategy<Value = ChargeOp> {
 fn long_term(number: u64, plain: Quota) -> Quota {
     let window = [Window::ENDLESS, Window::calendar(Unit::Month), Window::from_unit(Unit::Second)];
     let storage = if plain.counts_refused { Storage::DurableIfPresent } else { Storage::Durable };
-    let period = Period { boundaries: [1, 3, 8], utc_offset: -210 };
+    let period = Period { boundaries: [1, 3, 8], utc_offset: -210, delay: 0 };
     let window = window[number as usize % 3];
     Quota {
         period: if window.name().is_some() { period } else { Period::default() },

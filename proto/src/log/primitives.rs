@@ -212,6 +212,7 @@ fn write_long_term(quota: &Quota) -> wire::LongTerm {
         second_start,
         second_end,
         utc_offset: quota.period.utc_offset.into(),
+        delay: quota.period.delay.into(),
         storage: storage.into(),
         is_metered: quota.is_metered,
         notifies: quota.notifies,
@@ -256,7 +257,7 @@ fn read_long_term(quota: Quota, more: wire::LongTerm) -> Result<Quota, Malformed
     Ok(Quota {
         window,
         storage,
-        period: Period { boundaries, utc_offset },
+        period: Period { boundaries, utc_offset, delay: narrow("delay", more.delay)? },
         is_metered: more.is_metered,
         notifies: more.notifies,
         accepts_late_costs: follows_level_16 && !is_durable,

@@ -96,7 +96,7 @@ impl Calendar for ZonedCalendar {
         let first = [1, 0].into_iter().find(|step| has_begun(*step)).unwrap_or(-1);
         let [starts, ends, next] =
             [first, first + 1, first + 2].map(|it| boundary(it).unwrap_or(0));
-        Period { boundaries: [starts, ends, next], utc_offset: self.utc_offset(at) }
+        Period { boundaries: [starts, ends, next], utc_offset: self.utc_offset(at), delay: 0 }
     }
 
     fn utc_offset(&self, at: Wall) -> i16 {

@@ -47,7 +47,11 @@ tollgate_runtime::declare_events! {
         /// charged only their estimates, and a late cost of Envoy's rate-limit filter is not billed.
         /// Action: Correct the bills from the access log.
         pub(crate) COSTS_LOST = ERROR "costs_lost" [number, error],
-        /// A stopping process could not report the costs of its last requests, and has saved them in the directory `file`.
+        /// Costs and refunds that wait for the counter store could not be saved, so they are only in
+        /// memory. Action: Free the disk, or make `$STATE_DIRECTORY` writable, before the process ends.
+        pub(crate) COSTS_NOT_SAVED = ERROR "costs_not_saved" [number, error],
+        /// A stopping process could not report the costs of its last requests, and has saved them in
+        /// the directory `file`.
         /// Action: Start it again with the same file within seven days.
         pub(crate) COSTS_SAVED = WARN "costs_saved" [number, file],
         /// A node could not save its counters, while it runs or as it stops. Action: Repair or enlarge

@@ -93,7 +93,7 @@ fn create_root(default: &DefaultDir) -> io::Result<()> {
 /// lasting one. A socket's own directory is emptied by a reboot, and by systemd at every stop.
 pub(super) fn of_backlog(socket: &Path) -> Option<PathBuf> {
     let prefix = StateDirs::from_variables(std::env::var_os).backlog_of(socket)?;
-    let existing = prefix.ancestors().find(|it| it.is_dir())?;
+    let existing = prefix.ancestors().find(|it| it.exists()).filter(|it| it.is_dir())?;
     access(existing, Access::WRITE_OK | Access::EXEC_OK).ok()?;
     if lacks_volume(&prefix) { None } else { Some(prefix) }
 }

@@ -132,20 +132,20 @@ async fn request_of_one_hit_is_refused_before_its_cost_is_dropped() -> anyhow::R
 }
 
 #[tokio::test]
-async fn dropped_cost_ends_the_cheaper_calls() -> anyhow::Result<()> {
+async fn denied_cost_ends_only_the_calls_of_one_hit() -> anyhow::Result<()> {
     let sections = "limits: {credits: {by: [client], limit: 1000, window: never}}";
     let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
     let call = async |client, hits| passes(&node, &["credits"], client, Some(hits)).await;
     let mut served = 0;
-    while served < 5 && call("a", 10).await? {
+    while served < 5 && call("a", 1).await? {
         call("a", 600).await?;
         served += 1;
     }
-    ensure!(served == 2 && call("b", 10).await?, "{served}");
+    ensure!(served == 2 && call("b", 1).await?, "{served}");
     let error = node.wait_events("call_denied", 1).await?[0]["error"].to_string();
-    ensure!(error.contains("600 hits") && error.contains("`overdraft: true`"), "{error}");
-    node.run_json(&words("credits add credits 220 --client a --id payment"))?;
-    ensure!(call("a", 10).await?);
+    ensure!(error.contains("credits") && error.contains("`overdraft: true`"), "{error}");
+    ensure!(!call("a", 1_000_000_000).await?);
+    ensure!(call("a", 5).await? && call("a", 1).await?);
     Ok(())
 }
 
@@ -184,7 +184,7 @@ async fn cost_that_another_limit_denies_ends_them_too() -> anyhow::Result<()> {
   invoice: {by: [client], limit: 100000, window: year, metered: true}";
     let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
     let mut served = 0;
-    while served < 5 && passes(&node, &["rate", "invoice"], "a", Some(2)).await? {
+    while served < 5 && passes(&node, &["invoice"], "a", Some(1)).await? {
         passes(&node, &["rate", "invoice"], "a", Some(60)).await?;
         served += 1;
     }
@@ -211,8 +211,11 @@ async fn full_store_bills_what_it_has_let_in() -> anyhow::Result<()> {
     node.wait_events("durable_counters_full", 1).await?;
     ensure!(!passes(&node, &["kept"], "new", Some(0)).await?);
     ensure!(passes(&node, &["kept"], "0", Some(0)).await?);
-    passes(&node, &["kept"], "running", Some(600)).await?;
-    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 616);
+    // The third cost finds the eighth beyond the bound taken, and waits.
+    for client in ["running", "second", "third"] {
+        passes(&node, &["kept"], client, Some(600)).await?;
+    }
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 1_216);
     Ok(())
 }
 

@@ -152,8 +152,9 @@ impl Account {
             return None;
         }
         let window = charge.quota.window_at(charge.at.epoch);
-        let first_day = Day::at(window.start, charge.quota.period.utc_offset);
-        Some(WindowTotal { starts: window.start, ends: window.end, first_day, hits: 0 })
+        let starts = charge.quota.period.billed_start(window.start, charge.at.epoch);
+        let first_day = Day::at(starts, charge.quota.period.utc_offset);
+        Some(WindowTotal { starts, ends: window.end, first_day, hits: 0 })
     }
 
     fn add_correction(&mut self, window: WindowTotal, line: Line, now: Wall) {

@@ -17,7 +17,11 @@ pub(super) fn noon(day: u32) -> Now {
 
 /// Months of 30 days, of which one starts on `first`, under the rules of feature level 11.
 pub(super) fn monthly(limit: u64, first: u32) -> Quota {
-    let period = Period { boundaries: [0, 30, 60].map(|days| (first + days) * DAY), utc_offset: 0 };
+    let period = Period {
+        boundaries: [0, 30, 60].map(|days| (first + days) * DAY),
+        utc_offset: 0,
+        delay: 0,
+    };
     let plain = Quota::per_window(limit, Window::calendar(Unit::Month));
     let legacy = LegacyRules {
         expires_days_by_date: true,
@@ -243,4 +247,33 @@ fn redating_finds_the_window_of_new_counters() {
     assert_eq!(account.redating(Some(&quota), Some(&quota), noon(40).epoch), None);
     redate(&mut account, Some(&quota), Some(&stale), 40);
     assert_eq!(account, right);
+}
+
+#[test]
+fn delayed_window_is_dated_late_and_carries_its_whole_overlap() {
+    let current = |first| Quota { legacy: LegacyRules::default(), ..monthly(100, first) };
+    let mut account = Account::default();
+    account.charge(&current(100), Charge::Hits(100), noon(113));
+    // On day 131, the billing day moves four days on.
+    let mut moved = current(104);
+    moved.period.delay_until(130 * DAY);
+    assert!(account.charge(&moved, Charge::Hits(1), noon(131)).over);
+    assert_eq!(account.window.first_day, Day(130));
+
+    let mut new = Account::default();
+    assert!(!new.charge(&moved, Charge::Hits(100), noon(131)).over);
+    assert_eq!(new.window.first_day, Day(130));
+    assert!(!new.charge(&moved, Charge::Hits(100), noon(134)).over);
+    assert_eq!(new.window.first_day, Day(134));
+}
+
+#[test]
+fn short_window_keeps_its_date_after_daylight_saving_time() {
+    let current = |first| Quota { legacy: LegacyRules::default(), ..monthly(100, first) };
+    let mut account = Account::default();
+    account.charge(&current(100), Charge::Hits(1), noon(113));
+    let mut moved = current(120);
+    moved.period.utc_offset = -60;
+    account.charge(&moved, Charge::Hits(1), noon(135));
+    assert_eq!(account.window.first_day, Day(130));
 }

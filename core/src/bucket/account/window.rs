@@ -4,12 +4,16 @@
 //! carries the hits of the overlap, so that the change grants no fresh quota.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use thin_vec::ThinVec;
 
 use super::{Account, DAYS_MAX, WindowTotal, edit};
 use crate::limit::{Alignment, Day, Quota, Unit};
 use crate::time::{Now, Wall};
+
+/// The day on which daylight saving time begins.
+const SHORTEST_DAY: Duration = Duration::from_secs(23 * 3_600);
 
 impl Account {
     /// Adopts the settings of `quota`, and starts the window of `now` if the latest has ended.
@@ -33,8 +37,13 @@ impl Account {
             self.noted = noted;
             self.hits_before_day = ThinVec::new();
         }
-        let starts = next.start.max(self.window.ends);
-        let is_midnight = starts == next.start && quota.window.alignment() != Alignment::Epoch;
+        let mut starts = next.start.max(self.window.ends);
+        let mut is_midnight = starts == next.start && quota.window.alignment() != Alignment::Epoch;
+        if !quota.legacy.precedes_level_24 {
+            starts = starts.max(quota.period.billed_start(next.start, now.epoch));
+            // A start that has moved by whole days is a midnight too, perhaps of another season.
+            is_midnight |= self.may_move_by_days(quota) && next.end.since(starts) >= SHORTEST_DAY;
+        }
         let first_day =
             if is_midnight { Day::starting_at(starts, offset) } else { Day::at(starts, offset) };
         self.window = WindowTotal { starts, ends: next.end, first_day, hits: 0 };

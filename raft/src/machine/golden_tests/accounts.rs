@@ -14,8 +14,11 @@ pub(super) fn commands(level: u32) -> Vec<Command> {
         has_inexact_refunds: true,
         ..LEVEL_23
     };
-    let period =
-        Period { boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600], utc_offset: 60 };
+    let period = Period {
+        boundaries: [1_698_793_200, 1_701_385_200, 1_704_063_600],
+        utc_offset: 60,
+        delay: 0,
+    };
     let op = |number: u64, window, hits| {
         let (storage, is_metered, notifies) = (Storage::Durable, number != 21, true);
         let quota = Quota {

@@ -68,6 +68,7 @@ pub struct Backlog {
     wake_saver: Notify,
     losses: LogThrottle,
     failed_refunds: LogThrottle,
+    failed_saves: LogThrottle,
 }
 
 impl Backlog {
@@ -141,16 +142,16 @@ impl Backlog {
             Ok(files.dir().to_owned())
         });
         let saved = saved.await;
-        let number = self.queue.lock().len();
+        let queue = self.queue.lock();
         match saved {
-            _ if number == 0 => {}
-            Ok(dir) => log!(
+            Ok(dir) if queue.len() > 0 => log!(
                 events::COSTS_SAVED,
-                number,
+                number = queue.len(),
                 file = %dir.display(),
                 "cannot report the costs of ended requests now; the next start sends them"
             ),
-            Err(error) => report_loss(number as u64, &error),
+            Err(error) if queue.unsaved() > 0 => report_loss(queue.unsaved() as u64, &error),
+            _ => {}
         }
     }
 
@@ -161,8 +162,17 @@ impl Backlog {
             let number = self.queue.lock().next_number();
             sleep(SAVE_DELAY).await;
             let saved = self.with_files(move |backlog, files| files.save(&backlog.queue, number));
-            // The reports are still in memory, and a full disk has a warning of its own.
-            if saved.await.is_err() && self.files.get().is_some() {
+            let Err(error) = saved.await else { continue };
+            let unsaved = self.queue.lock().unsaved();
+            if unsaved > 0 {
+                if let Some(number) = self.failed_saves.count() {
+                    log!(
+                        events::COSTS_NOT_SAVED,
+                        number,
+                        %error,
+                        "cannot save the costs and refunds that wait for the counter store, so a kill would lose them"
+                    );
+                }
                 sleep(RETRY_INTERVAL).await;
                 self.wake_saver.notify_one();
             }

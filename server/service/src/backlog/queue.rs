@@ -1,6 +1,7 @@
 //! Numbers and bounds the waiting reports, and divides them into the pages that are saved.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 
 use tollgate_proto::log::UPDATES_MAX;
 
@@ -42,6 +43,11 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn len(&self) -> usize {
         self.reports.len()
+    }
+
+    /// The most reports that the files can lack.
+    pub(super) fn unsaved(&self) -> usize {
+        self.changed_pages.iter().map(|page| self.reports.range(numbers_of(*page)).count()).sum()
     }
 
     /// The number that the next report gets.
@@ -120,7 +126,7 @@ impl Queue {
     pub(super) fn take_page(&mut self, page: u64) -> Vec<Report> {
         self.changed_pages.remove(&page);
         let mut reports = Vec::new();
-        for (number, report) in self.reports.range(page * PAGE_LENGTH..(page + 1) * PAGE_LENGTH) {
+        for (number, report) in self.reports.range(numbers_of(page)) {
             if *number >= self.saved_below {
                 self.changed_pages.insert(page);
                 break;
@@ -133,4 +139,8 @@ impl Queue {
     pub(super) fn keep_unsaved(&mut self, page: u64) {
         self.changed_pages.insert(page);
     }
+}
+
+const fn numbers_of(page: u64) -> Range<u64> {
+    page * PAGE_LENGTH..(page + 1) * PAGE_LENGTH
 }

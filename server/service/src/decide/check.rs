@@ -94,8 +94,8 @@ impl Decider {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
         let may_overdraw = options.may_overdraw;
-        if plan.is_billed && may_overdraw && self.follows_cost(&plan) {
-            out_of_line(|| self.deny_after_cost(request, &mut plan, &options)).await;
+        if plan.is_billed && may_overdraw {
+            self.deny_after_cost(request, &mut plan, &options);
         }
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),

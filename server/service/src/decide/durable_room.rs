@@ -23,15 +23,16 @@ pub(super) struct DurableRoom {
     unchecked: AtomicIsize,
     /// Further counters that may be created.
     checked: AtomicIsize,
+    /// Counters that late costs may create beyond those.
+    reserve: AtomicIsize,
     is_half_empty: AtomicBool,
     is_full: AtomicBool,
-    has_reserve: AtomicBool,
 }
 
 impl DurableRoom {
     pub(super) fn new(max: usize) -> Self {
-        let (unchecked, checked, is_half_empty, is_full, has_reserve) = Default::default();
-        let room = Self { max, unchecked, checked, is_half_empty, is_full, has_reserve };
+        let (unchecked, checked, is_half_empty, is_full, reserve) = Default::default();
+        let room = Self { max, unchecked, checked, is_half_empty, is_full, reserve };
         room.refill(0, 1);
         room
     }
@@ -39,12 +40,15 @@ impl DurableRoom {
     /// Shares the room beside `count` counters among this many nodes.
     pub(super) fn refill(&self, count: usize, nodes: u32) {
         let free = self.max.saturating_sub(count);
-        let share = isize::try_from(free.div_ceil(nodes.max(1) as usize)).unwrap_or(isize::MAX);
+        let share_of = |room: usize| {
+            isize::try_from(room.div_ceil(nodes.max(1) as usize)).unwrap_or(isize::MAX)
+        };
+        let share = share_of(free);
         self.unchecked.store(share / 2, Relaxed);
         self.checked.store(share - share / 2, Relaxed);
         self.is_half_empty.store(free > self.max / 2, Relaxed);
-        self.has_reserve
-            .store(count < self.max.saturating_add(self.max / RESERVE_DIVISOR), Relaxed);
+        let beyond = count.saturating_sub(self.max);
+        self.reserve.store(share_of((self.max / RESERVE_DIVISOR).saturating_sub(beyond)), Relaxed);
         let is_full = free == 0 && count > 0;
         if !self.is_full.swap(is_full, Relaxed) && is_full {
             log!(
@@ -69,18 +73,20 @@ impl DurableRoom {
     }
 
     /// Lets the cost of a request that was allowed while there was room create its counter.
-    pub(super) fn admit_late_cost(&self, operation: &mut Operation<'_>) {
-        if operation.quota.storage == Storage::DurableIfPresent && self.has_reserve.load(Relaxed) {
+    pub(super) fn admit_late_cost(&self, operation: &mut Operation<'_>, ledger: &Ledger) {
+        if operation.quota.storage == Storage::DurableIfPresent
+            && !has_counter(ledger, operation)
+            && take(&self.reserve)
+        {
             operation.quota.storage = Storage::Durable;
         }
     }
 
     /// Keeps an operation from creating a counter for which there is no room.
     pub(super) fn admit(&self, operation: &mut Operation<'_>, ledger: &Ledger) {
-        let take = |room: &AtomicIsize| room.load(Relaxed) > 0 && room.fetch_sub(1, Relaxed) > 0;
         let may_create =
             operation.quota.is_durable() && matches!(operation.charge, Charge::Hits(1..));
-        let exists = || ledger.own().bucket(operation.key).is_some_and(|it| it.account().is_some());
+        let exists = || has_counter(ledger, operation);
         if may_create && !needs_durable_counter(&operation.quota) && !self.has_spare() && !exists()
         {
             operation.quota.storage = Storage::Evictable;
@@ -88,6 +94,15 @@ impl DurableRoom {
             operation.quota.storage = Storage::DurableIfPresent;
         }
     }
+}
+
+/// Takes one place, if there is one.
+fn take(room: &AtomicIsize) -> bool {
+    room.load(Relaxed) > 0 && room.fetch_sub(1, Relaxed) > 0
+}
+
+fn has_counter(ledger: &Ledger, operation: &Operation<'_>) -> bool {
+    ledger.own().bucket(operation.key).is_some_and(|it| it.account().is_some())
 }
 
 /// Whether an ordinary counter would lose more than its hits. The other limits leave half of the room

@@ -7,7 +7,7 @@
 //! The protocol does not tell the two apart, so the limit's `overdraft` must. A proxy that reports
 //! costs afterwards asks for each request with zero hits. A limit without the setting denies that
 //! call, so that nothing is served whose cost it would drop. `dropped_costs.rs` deals with a proxy
-//! that asks with more hits.
+//! that asks with one hit.
 
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft};
@@ -76,7 +76,7 @@ impl Decider {
         }
         if names_cost(request) {
             for operation in plan.operations.iter_mut().filter(|it| is_late_cost(it)) {
-                self.room.admit_late_cost(operation);
+                self.room.admit_late_cost(operation, &self.ledger);
             }
         }
         // An unlimited quota records no debt, so a denial by another limit would take its cost back.
