@@ -72,7 +72,7 @@ async fn reports_outlast_an_outage_and_the_end_of_their_process() {
         let cost_bill = add_cost(&first, "acme", 600);
         (0..1_000).for_each(|number| first.push(end(number)));
         let later_ends = async {
-            sleep(Duration::from_secs(55)).await;
+            sleep(Duration::from_secs(55)).await; // tidy: virtual time
             (1_000..2_000).for_each(|number| first.push(end(number)));
         };
         tokio::join!(run_for_a_minute(&first, &outage), later_ends);
