@@ -232,8 +232,7 @@ impl Reference {
         for &Charge { request, month, hits, is_estimated } in
             self.charges.iter().filter(|it| it.hits > 0)
         {
-            let (year, number) = (2026 + month.div_ceil(12), (month + 11) % 12 + 1);
-            let date = format!("{year}-{number:02}-{:02}", self.billing_day.min(MONTHS[month]));
+            let date = self.start_of(month);
             let (tier, quota) =
                 (self.file.tier(request.is_pro), request.file.monthly(request.is_pro));
             let total = totals.entry((self.file.name("monthly"), date, tier, quota)).or_default();
@@ -271,6 +270,17 @@ impl Reference {
 
     fn allowance(&self, quota: u64) -> u64 {
         self.left(quota).max(0) as u64
+    }
+
+    /// The date on which a bill says that a month's window starts.
+    fn start_of(&self, month: usize) -> String {
+        // The client is created on this day, and no window reaches back into an ended month.
+        if month == 0 {
+            return "2027-01-01".to_owned();
+        }
+        let year = 2026 + month.div_ceil(12);
+        let number = (month + 11) % 12 + 1;
+        format!("{year}-{number:02}-{:02}", self.billing_day.min(MONTHS[month]))
     }
 
     /// The month in which the running window started.
