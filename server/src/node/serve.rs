@@ -232,7 +232,10 @@ fn open_backlog<'a>(
     if let Some(dir) = data_dir::of_process(config, start.role, &start.name) {
         places.push(dir.join("costs"));
     } else {
-        if let Some(socket) = sockets.admin_socket.as_ref().filter(|_| start.role != Role::Node) {
+        // A node without a data directory was told to keep nothing that lasts.
+        if start.role != Role::Node
+            && let Some(socket) = &sockets.admin_socket
+        {
             places.extend(data_dir::of_backlog(socket.path()));
         }
         places.extend(beside_socket(sockets, "costs"));
