@@ -13,6 +13,7 @@ mod hot_restart;
 mod listener_access;
 mod listeners;
 mod marks;
+mod own_files;
 mod restore;
 mod rollouts;
 mod route_sync;

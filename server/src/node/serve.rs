@@ -2,7 +2,6 @@
 
 use std::io::Write as _;
 use std::net::TcpListener;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -41,7 +40,7 @@ use super::shutdown::{self, Shutdown};
 use super::sockets::{Addresses, Sockets};
 use super::telemetry::{Telemetry, TelemetryDeps};
 use super::tick::Ticker;
-use super::{Greeting, banner, data_dir, disk_space};
+use super::{Greeting, banner, data_dir, disk_space, own_files};
 use crate::demo::{Demo, DemoKeys, customers};
 use crate::events::{self, log};
 
@@ -212,13 +211,12 @@ fn start_telemetry(
     Telemetry::start(config, page, parts)
 }
 
-/// An agent has no data directory, so it keeps its blocks beside its admin socket.
 fn follow_records(
     decider: &Arc<Decider>,
     registry: &Arc<Registry>,
     sockets: &Sockets,
 ) -> RecordFollower {
-    RecordFollower::new(Arc::clone(decider), Arc::clone(registry), beside_socket(sockets, "blocks"))
+    RecordFollower::new(Arc::clone(decider), Arc::clone(registry), own_files::blocks(sockets))
 }
 
 /// Gives the backlog its place on the disk, and returns its way to the ledger.
@@ -228,26 +226,9 @@ fn open_backlog<'a>(
     sockets: &Sockets,
     decider: &'a Decider,
 ) -> LedgerSender<'a> {
-    let mut places = Vec::new();
-    if let Some(dir) = data_dir::of_process(config, start.role, &start.name) {
-        places.push(dir.join("costs"));
-    } else {
-        // A node without a data directory was told to keep nothing that lasts.
-        if start.role != Role::Node
-            && let Some(socket) = &sockets.admin_socket
-        {
-            places.extend(data_dir::of_backlog(socket.path()));
-        }
-        places.extend(beside_socket(sockets, "costs"));
-    }
-    decider.backlog().save_at(places);
+    let data = data_dir::of_process(config, start.role, &start.name);
+    decider.backlog().save_at(own_files::backlog(data, start.role, sockets));
     LedgerSender { decider, decided_by: start.rollouts.decided_by() }
-}
-
-fn beside_socket(sockets: &Sockets, extension: &str) -> Option<PathBuf> {
-    // An abstract socket has no file.
-    let socket = sockets.admin_socket.as_ref().filter(|socket| socket.path().exists());
-    socket.map(|socket| socket.path().with_added_extension(extension))
 }
 
 /// Maintains the active configuration's upstream endpoints, or an agent's nodes. Never returns.
