@@ -183,8 +183,10 @@ impl Backlog {
     async fn keep_taking_over(self: &Arc<Self>) {
         loop {
             let taken = self.with_files(|backlog, files| {
+                // They were within the bounds of their own process, and their files are deleted next.
                 for report in files.take_over() {
-                    backlog.add(report);
+                    backlog.queue.lock().push(report);
+                    backlog.wake_sender.notify_one();
                 }
                 files.save(&backlog.queue, u64::MAX)?;
                 files.delete_taken_over();

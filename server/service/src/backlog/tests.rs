@@ -140,6 +140,26 @@ fn flood_of_one_caller_leaves_room_for_the_others() {
     assert_eq!(backlog.queue.lock().len(), kept + 2);
 }
 
+#[tokio::test(start_paused = true)]
+async fn full_backlogs_are_taken_over_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let client = "c".repeat(100_000);
+    let ended = [backlog_in(dir.path()), backlog_in(dir.path())];
+    let mut kept = 0;
+    for backlog in &ended {
+        for _ in 0..200 {
+            add_cost(backlog, &client, 600);
+        }
+        kept += backlog.queue.lock().len();
+        backlog.files.get().unwrap().lock().save(&backlog.queue, u64::MAX).unwrap();
+    }
+    assert!((300..400).contains(&kept), "{kept}");
+    drop(ended);
+    let ledger = Ledger { is_up: true, ..Ledger::default() };
+    run_for_a_minute(&backlog_in(dir.path()), &ledger).await;
+    assert_eq!(ledger.costs.lock().len(), kept);
+}
+
 #[test]
 fn every_report_gets_a_turn_beside_the_oldest() {
     let mut queue = Queue::default();
