@@ -168,13 +168,63 @@ async fn passes(
     client: &str,
     hits: Option<u64>,
 ) -> anyhow::Result<bool> {
+    let costs = Vec::from_iter(limits.iter().map(|limit| (*limit, hits)));
+    passes_with(node, client, &costs).await
+}
+
+/// Whether a call of a client is allowed, which names the hits for each limit.
+async fn passes_with(
+    node: &Tollgate,
+    client: &str,
+    costs: &[(&str, Option<u64>)],
+) -> anyhow::Result<bool> {
     let mut descriptors = Vec::new();
-    for limit in limits {
+    for (limit, hits) in costs {
         let entries = json!([{"key": "limit", "value": limit}, {"key": "client", "value": client}]);
         descriptors.push(json!({"entries": entries, "hits_addend": hits}));
     }
     let body = json!({"domain": "tollgate", "descriptors": descriptors}).to_string();
     Ok(post(node.http_addr(), "/json", &[], body).await?.status == 200)
+}
+
+#[tokio::test]
+async fn refusal_for_one_limit_keeps_the_late_cost_of_another() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS).start().await?;
+    let call = async |hits| {
+        let costs = [("unset", Some(hits)), ("kept", Some(60)), ("strict", Some(7))];
+        passes_with(&node, "a", &costs).await
+    };
+    ensure!(!call(0).await?);
+    ensure!(!passes(&node, &["unset"], "a", Some(2_000)).await?);
+    ensure!(!call(1).await?);
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 120);
+    Ok(())
+}
+
+#[tokio::test]
+async fn cost_of_zero_takes_no_cost_from_another_limit() -> anyhow::Result<()> {
+    let sections = "limits:
+  input: {by: [client], limit: 100000, window: year, metered: true}
+  cached: {by: [client], limit: 1000, window: year, metered: true}";
+    let node = Tollgate::builder().node("data_dir: data").sections(sections).start().await?;
+    let costs = [("cached", Some(0)), ("input", Some(500))];
+    ensure!(passes_with(&node, "a", &costs).await?);
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 500);
+    // The call may also ask for a request, so it ends once a cost was dropped.
+    ensure!(!passes(&node, &["cached"], "a", Some(2_000)).await?);
+    ensure!(!passes_with(&node, "a", &costs).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn shadow_mode_bills_calls_with_and_without_a_cost() -> anyhow::Result<()> {
+    let node = Tollgate::builder().node("data_dir: data").sections(BUDGETS);
+    let node = node.sections("ratelimit: {shadow_mode: true}").start().await?;
+    for hits in [Some(60), None, Some(0)] {
+        ensure!(passes(&node, &["unset"], "a", hits).await?);
+    }
+    ensure!(used(&node.run_json(&words("usage --period all"))?)? == 61);
+    Ok(())
 }
 
 #[tokio::test]

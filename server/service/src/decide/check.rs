@@ -95,7 +95,7 @@ impl Decider {
         let mut plan = options.plan(self, active, request);
         let may_overdraw = options.may_overdraw;
         if plan.is_billed && may_overdraw {
-            self.deny_after_cost(request, &mut plan, &options);
+            self.deny_after_cost(active, request, &mut plan, &options);
         }
         let charged = match &self.ledger.backend {
             _ if !active.can_decide(request.domain) => Err(DecideError::NotLoaded),

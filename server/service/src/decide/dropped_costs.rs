@@ -3,7 +3,7 @@
 //! Such a limit charges every cost that fits, which is right whether the cost precedes its request or
 //! follows it. But if costs follow, a call of one hit admits a request whose cost may not fit. So once
 //! a counter has got a cost, it denies the calls that name none. After a denied cost it also denies
-//! those that name one hit. The log names the setting that ends both.
+//! those that name zero hits or one. The log names the setting that ends both.
 //!
 //! Larger calls are never refused: they may be late costs themselves, whose verdict Envoy ignores.
 
@@ -11,12 +11,12 @@ use dashmap::DashMap;
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::key::Key;
-use tollgate_core::limit::Overdraft;
-use tollgate_core::plan::{Operation, Plan};
+use tollgate_core::plan::Plan;
 
 use super::check::ChargeResult;
-use super::late_costs::{has_late_cost, names_cost};
+use super::late_costs::{deny_and_keep_late_costs, has_cost, may_drop, names_cost};
 use super::{CallOptions, Decider};
+use crate::snapshot::ActiveConfig;
 
 /// The verdict on each counter's latest cost, as far as this process has seen them.
 #[derive(Default)]
@@ -25,13 +25,13 @@ pub(super) struct SeenCosts(DashMap<Key, Code, foldhash::fast::RandomState>);
 impl Decider {
     /// Notes the counters of a call that names a cost.
     pub(super) fn note_costs(&self, plan: &Plan<'_>, charged: &ChargeResult<'_>) {
-        // An agent leaves this to its node, whose file may have the setting already.
+        // Only a node refuses the later calls.
         if self.nodes().is_some() {
             return;
         }
         let counters = &self.seen_costs.0;
         for operation in &plan.operations {
-            if !may_drop(operation) || !matches!(operation.charge, Charge::Hits(2..)) {
+            if !may_drop(operation) || !has_cost(operation) {
                 continue;
             }
             let is_new = counters.insert(operation.key, charged.decision.overall).is_none();
@@ -46,33 +46,28 @@ impl Decider {
     #[inline(never)]
     pub(super) fn deny_after_cost(
         &self,
+        active: &ActiveConfig,
         request: &Request<'_>,
         plan: &mut Plan<'_>,
         options: &CallOptions,
     ) {
+        if !self.may_refuse_for_overdraft(active) {
+            return;
+        }
         for operation in &plan.operations {
             let Some(limit) = operation.limit else { continue };
-            if operation.charge != Charge::Hits(1) || !may_drop(operation) {
+            if !matches!(operation.charge, Charge::Hits(0 | 1)) || !may_drop(operation) {
                 continue;
             }
             let latest = self.seen_costs.0.get(&operation.key).map(|it| *it);
             let finding = match latest {
-                Some(Code::OverLimit) if !has_late_cost(plan) => "has denied a cost",
+                Some(Code::OverLimit) => "has denied a cost",
                 Some(_) if !names_cost(request) => "gets calls with and without `hits_addend`",
                 _ => continue,
             };
             self.log_missing_overdraft(limit, finding, options.source.as_ref());
-            plan.deny_all();
+            deny_and_keep_late_costs(plan);
             return;
         }
     }
-}
-
-/// Whether the operation is for a bill, and its limit would drop a denied cost without being told to.
-fn may_drop(operation: &Operation<'_>) -> bool {
-    let Some(limit) = operation.limit else { return false };
-    limit.overdraft == Overdraft::Commits
-        && !limit.shadow
-        && operation.quota.is_billed()
-        && !operation.quota.overdraws()
 }

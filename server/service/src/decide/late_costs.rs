@@ -11,7 +11,7 @@
 
 use tollgate_core::descriptor::{Charge, Request};
 use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft};
-use tollgate_core::plan::{Operation, Plan};
+use tollgate_core::plan::{Item, Operation, Plan};
 
 use super::{CallSource, Decider};
 use crate::codes;
@@ -29,9 +29,25 @@ pub(super) fn is_late_cost(operation: &Operation<'_>) -> bool {
     operation.quota.is_billed() && has_hits(operation) && has_overdraft(operation)
 }
 
-/// Whether a call has a cost that its limit declares late, which no refusal of the call may drop.
-pub(super) fn has_late_cost(plan: &Plan<'_>) -> bool {
-    plan.operations.iter().any(|it| is_late_cost(it) && it.charge != Charge::Hits(1))
+/// Whether the operation has more hits than a request that names no cost.
+pub(super) const fn has_cost(operation: &Operation<'_>) -> bool {
+    matches!(operation.charge, Charge::Hits(2..))
+}
+
+/// Whether the operation is for a bill, and its limit would drop a denied cost without being told to.
+pub(super) fn may_drop(operation: &Operation<'_>) -> bool {
+    let Some(limit) = operation.limit else { return false };
+    limit.overdraft == Overdraft::Commits
+        && !limit.shadow
+        && operation.quota.is_billed()
+        && !operation.quota.overdraws()
+}
+
+/// Makes a call deny, and spend only the costs that their limits declare late.
+pub(super) fn deny_and_keep_late_costs(plan: &mut Plan<'_>) {
+    plan.operations.retain(|it| is_late_cost(it) && has_cost(it));
+    plan.items.fill(Item::Counted(0..0));
+    plan.is_late = !plan.operations.is_empty();
 }
 
 const fn has_hits(operation: &Operation<'_>) -> bool {
@@ -52,16 +68,6 @@ impl Decider {
         source: Option<&CallSource>,
         plan: &mut Plan<'a>,
     ) {
-        // An agent leaves this to its node, whose file may have the setting already.
-        if self.nodes().is_none()
-            && !active.responses.modes.shadow
-            && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
-            && !has_late_cost(plan)
-        {
-            self.log_missing_overdraft(limit, "got `hits_addend: 0`", source);
-            plan.deny_all();
-            return;
-        }
         allow_overdraft(plan);
         if names_cost(request) && plan.operations.iter().any(ActiveConfig::is_barred) {
             // Its request may have run before the suspension or the block.
@@ -83,6 +89,19 @@ impl Decider {
         plan.is_late = names_cost(request)
             && plan.operations.iter().any(is_late_cost)
             && plan.operations.iter().all(|it| has_overdraft(it) || ActiveConfig::is_barred(it));
+        if self.may_refuse_for_overdraft(active)
+            && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
+            // Such a call may report a cost of zero beside another, which a denial would drop.
+            && !plan.operations.iter().any(|it| has_cost(it) && may_drop(it))
+        {
+            self.log_missing_overdraft(limit, "got `hits_addend: 0`", source);
+            deny_and_keep_late_costs(plan);
+        }
+    }
+
+    /// An agent leaves that refusal to its node, whose file may have the setting already.
+    pub(super) fn may_refuse_for_overdraft(&self, active: &ActiveConfig) -> bool {
+        self.nodes().is_none() && !active.responses.modes.shadow
     }
 
     /// Whether a call of zero hits asks for a request whose cost would need a new durable counter,
