@@ -138,7 +138,8 @@ proptest! {
 
 #[test]
 fn overtaken_attempt_pays_nothing() {
-    let (mut ledger, op) = (Ledger::new(), billed(10));
+    let mut ledger = Ledger::new();
+    let op = billed(10);
     let tag = tag(BillKind::Numbered, 1, 1);
     attempt(&mut ledger, tag, true, charge(&op));
     ledger.replica = restore(&ledger.replica.view());
@@ -149,7 +150,8 @@ fn overtaken_attempt_pays_nothing() {
 
 #[test]
 fn retry_replaces_its_admission() {
-    let (mut ledger, op) = (Ledger::new(), billed(1));
+    let mut ledger = Ledger::new();
+    let op = billed(1);
     let holds = vec![HoldOp { op, is_fixed: true, name: None }];
     let admit = Command::Admit { id: id(1), holds, charges: Vec::new() };
     for is_retry in [false, true, true] {
@@ -160,7 +162,8 @@ fn retry_replaces_its_admission() {
 
 #[test]
 fn delayed_attempt_of_a_closed_bill_pays_nothing() {
-    let (mut ledger, op) = (Ledger::new(), billed(10));
+    let mut ledger = Ledger::new();
+    let op = billed(10);
     let first = tag(BillKind::Numbered, 1, 1);
     attempt(&mut ledger, first, true, charge(&op));
     attempt(

@@ -24,7 +24,8 @@ fn is_repeat(ledger: &mut Ledger, number: u64, hits: u64) -> Option<bool> {
 #[test]
 fn expired_reservation_still_takes_its_commit() {
     for quota in quotas(100, Unit::Year) {
-        let (mut ledger, op) = (Ledger::new(), op(0, quota, 50));
+        let mut ledger = Ledger::new();
+        let op = op(0, quota, 50);
         assert!(ledger.reserve(1, std::slice::from_ref(&op)));
         assert_eq!(ledger.wait(SECOND * 11).counts(&op), (0, 0));
         assert_eq!(ledger.replica.reservations().count(), 0);

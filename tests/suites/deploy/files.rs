@@ -367,7 +367,8 @@ fn chart_templates_are_deterministic_and_of_this_version() -> anyhow::Result<()>
         };
         ensure!(words.find(is_impure).is_none(), "{text}");
     }
-    let (metadata, version) = (read(&chart.join("Chart.yaml"))?, env!("CARGO_PKG_VERSION"));
+    let metadata = read(&chart.join("Chart.yaml"))?;
+    let version = env!("CARGO_PKG_VERSION");
     ensure!(metadata.contains(&format!("\nversion: {version}\nappVersion: {version}\n")));
     Ok(())
 }

@@ -93,7 +93,8 @@ fn payment_ids_last_ninety_days() {
 
 #[test]
 fn only_the_latest_top_ups_keep_their_names() {
-    let (mut account, quota) = (Account::default(), credits(0));
+    let mut account = Account::default();
+    let quota = credits(0);
     for id in 0..300 {
         account.top_up(&quota, &grant(id, &format!("pay-{id}"), 1), noon(31)).unwrap();
     }
