@@ -16,6 +16,10 @@ const REFUND_BYTES_MAX: usize = 16 << 20;
 /// Bytes of the late costs that may wait: about 300,000.
 const COST_BYTES_MAX: usize = 32 << 20;
 
+/// What a shorter cost counts as. Each takes about 200 more bytes of memory, whatever its length, and
+/// a full backlog must fit into a sidecar.
+const COST_BYTES_MIN: usize = 112;
+
 /// Numbers of a page. A change rewrites only its page, so a long outage does not slow the saving.
 const PAGE_LENGTH: u64 = 1_024;
 
@@ -90,9 +94,10 @@ impl Queue {
             Report::Void(_) => self.voids = apply(self.voids, 1),
             Report::Refund(receipt) => self.refund_bytes = apply(self.refund_bytes, receipt.len()),
             Report::Cost(cost) => {
-                self.cost_bytes = apply(self.cost_bytes, cost.message.len());
+                let weight = cost.message.len().max(COST_BYTES_MIN);
+                self.cost_bytes = apply(self.cost_bytes, weight);
                 let own = self.cost_bytes_by_caller.entry(cost.caller).or_default();
-                *own = apply(*own, cost.message.len());
+                *own = apply(*own, weight);
                 if *own == 0 {
                     self.cost_bytes_by_caller.remove(&cost.caller);
                 }

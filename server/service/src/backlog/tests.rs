@@ -140,6 +140,16 @@ fn flood_of_one_caller_leaves_room_for_the_others() {
     assert_eq!(backlog.queue.lock().len(), kept + 2);
 }
 
+#[test]
+fn short_costs_are_bounded_in_number() {
+    let backlog = Backlog::default();
+    for number in 0..310_000 {
+        add_cost(&backlog, &number.to_string(), 1);
+    }
+    let kept = backlog.queue.lock().len();
+    assert!((299_000..300_000).contains(&kept), "{kept}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn full_backlogs_are_taken_over_whole() {
     let dir = tempfile::tempdir().unwrap();
