@@ -191,7 +191,9 @@ fn hung_endpoint_gets_single_probes() {
             // flood.
             let flood = async || {
                 let statuses = join_all((0..500).map(|_| fixture.status("/never"))).await;
-                assert!(statuses.iter().all(|status| [503, 504].contains(status)), "{upstream:?}");
+                for status in &statuses {
+                    assert!([503, 504].contains(status), "{upstream:?}: {status}");
+                }
                 statuses.iter().filter(|status| **status == 504).count() as u64
             };
             let (first, opened) = (flood().await, fixture.openings());

@@ -226,7 +226,10 @@ pub(super) async fn serve(
         let service = service_fn(move |request| respond(request, name, Arc::clone(&state)));
         tokio::spawn(async move {
             if protocol == Protocol::Http2 {
-                let builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+                let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+                // On a busy machine, a flood's requests time out before this task has seen them. By
+                // default, hyper closes the connection after twenty of those.
+                builder.max_pending_accept_reset_streams(1_000);
                 let _ = builder.serve_connection(stream, service).await;
             } else {
                 let builder = hyper::server::conn::http1::Builder::new();
