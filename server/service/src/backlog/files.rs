@@ -150,7 +150,8 @@ fn read_file(path: &Path) -> io::Result<Vec<Report>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
     let Some(reports) = report::decode(&bytes) else {
-        report_loss(1, &format_args!("{} is damaged, and may have had many more", path.display()));
+        let path = path.display();
+        report_loss(1, &format_args!("{path} is damaged, and counts as one cost whatever it held"));
         return Ok(Vec::new());
     };
     Ok(reports)

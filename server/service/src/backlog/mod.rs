@@ -183,7 +183,7 @@ impl Backlog {
     async fn keep_taking_over(self: &Arc<Self>) {
         loop {
             let taken = self.with_files(|backlog, files| {
-                // They were within the bounds of their own process, and their files are deleted next.
+                // No bound applies again, because the files are deleted next.
                 for report in files.take_over() {
                     backlog.queue.lock().push(report);
                     backlog.wake_sender.notify_one();

@@ -5,7 +5,7 @@
 //! a counter has got a cost, it denies the calls that name none. After a denied cost it also denies
 //! those that name zero hits or one. The log names the setting that ends both.
 //!
-//! Larger calls are never refused: they may be late costs themselves, whose verdict Envoy ignores.
+//! More hits are never a reason to refuse: they may be a late cost, whose verdict Envoy ignores.
 
 use dashmap::DashMap;
 use tollgate_core::decision::Code;

@@ -91,7 +91,7 @@ impl Decider {
             && plan.operations.iter().all(|it| has_overdraft(it) || ActiveConfig::is_barred(it));
         if self.may_refuse_for_overdraft(active)
             && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
-            // Such a call may report a cost of zero beside another, which a denial would drop.
+            // Beside such a cost, the zero may be a late cost too, and a denial would drop the other.
             && !plan.operations.iter().any(|it| has_cost(it) && may_drop(it))
         {
             self.log_missing_overdraft(limit, "got `hits_addend: 0`", source);
