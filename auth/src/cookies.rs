@@ -1,9 +1,10 @@
 //! Request cookies: reads a credential cookie and strips it from the rest.
 
-use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use tollgate_core::cookie::{Cookie, cookies, values_read_as};
+use tollgate_core::cookie::{Cookie, cookies};
 use tollgate_core::lenient_name::is_read_as;
+use tollgate_core::pairs::Pair;
 use tollgate_core::query::{Syntax, decode};
 
 use crate::Headers;
@@ -16,13 +17,17 @@ pub(crate) fn values_of<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<
 }
 
 /// The values of the cookies that some server reads under this name.
-pub(crate) fn read_as<'a>(headers: &Headers<'a>, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
+pub(crate) fn read_as<'a>(headers: &'a Headers<'_>, name: &str) -> impl Iterator<Item = &'a str> {
     let syntax = syntax_of(headers);
-    headers.all("cookie").flat_map(move |line| {
-        // Routing finds a cookie behind a comma, so a limit must not take it for missing.
-        let may_hide = line.contains(&b',') && values_read_as(line, name, syntax).next().is_none();
-        values_read_as(line, name, if may_hide { Syntax::Lenient } else { syntax })
-    })
+    let named: Vec<_> =
+        headers.cookies().candidates(name).filter(|it| it.is_read_as(name)).collect();
+    let lines: BTreeSet<_> =
+        named.iter().filter(|it| it.is_found_by(syntax)).map(|it| it.line).collect();
+    // Routing finds a cookie behind a comma, so a limit must not take it for missing.
+    let is_read = move |it: &Pair<'_>| {
+        it.is_found_by(if lines.contains(&it.line) { syntax } else { Syntax::Lenient })
+    };
+    named.into_iter().filter(is_read).map(|it| it.value.trim_ascii())
 }
 
 /// Whether some server finds a cookie of this name that [`values_of`] does not.
@@ -41,27 +46,27 @@ pub(crate) fn has_hidden_twin(headers: &Headers<'_>, name: &str) -> bool {
 }
 
 /// The value of a cookie, if there is one. `None` if servers may read different values.
-pub(crate) fn unambiguous<'a>(headers: &Headers<'a>, name: &str) -> Option<Option<&'a str>> {
-    let lines = || headers.all("cookie");
-    let strict = || lines().flat_map(|line| cookies(line, Syntax::Strict));
-    let sent =
-        strict().find_map(|cookie| value(cookie, name)).map(str::from_utf8).transpose().ok()?;
-    // Python also splits at spaces, and nowhere between quotes.
-    let words = lines().flat_map(|line| line.split(u8::is_ascii_whitespace));
-    let readings = lines().chain(words).flat_map(|text| {
-        [Syntax::Strict, Syntax::Lenient].map(|syntax| values_read_as(text, name, syntax))
-    });
-    if !readings.flatten().all(|it| Some(unquote(it.as_bytes())) == sent.map(str::as_bytes)) {
+pub(crate) fn unambiguous<'a>(headers: &'a Headers<'_>, name: &str) -> Option<Option<&'a str>> {
+    let all = headers.cookies();
+    let sent = all.values(name, Syntax::Strict).next().map(unquote_text);
+    let mut readings = all.candidates(name).filter(|it| it.is_read_as(name));
+    // That letter stands for bytes that are not UTF-8.
+    if sent.is_some_and(|text| text.contains(char::REPLACEMENT_CHARACTER))
+        || !readings.all(|it| Some(unquote_text(it.value.trim_ascii())) == sent)
+    {
         return None;
     }
     let Some(text) = sent else { return Some(None) };
+    // Python splits nowhere between quotes.
+    let quoted = headers.all("cookie").filter(|line| line.contains(&b'"'));
+    let mut strict = quoted.flat_map(|line| cookies(line, Syntax::Strict));
     let has_open_quote = |it: Cookie<'_>| it.text.iter().filter(|it| **it == b'"').count() % 2 == 1;
     // Some servers decode these, and no client needs them.
     let hides_letter = text.split('%').skip(1).any(|rest| {
         let byte = rest.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
         byte.is_some_and(|byte| byte.is_ascii_alphanumeric() || b"-._\0".contains(&byte))
     });
-    (!hides_letter && !text.contains('\\') && !strict().any(has_open_quote)).then_some(sent)
+    (!hides_letter && !text.contains('\\') && !strict.any(has_open_quote)).then_some(sent)
 }
 
 /// The request's cookies in one line, without those of these names. Empty, if there are no others.
@@ -96,6 +101,10 @@ fn syntax_of(headers: &Headers<'_>) -> Syntax {
 fn value<'a>(cookie: Cookie<'a>, name: &str) -> Option<&'a [u8]> {
     let (_, value) = cookie.pair().filter(|(sent, _)| *sent == name.as_bytes())?;
     Some(unquote(value))
+}
+
+fn unquote_text(value: &str) -> &str {
+    value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value)
 }
 
 fn unquote(value: &[u8]) -> &[u8] {

@@ -15,6 +15,8 @@ pub use self::certificate::CertificateProof;
 pub use self::client::{Client, ClientStore};
 pub use self::prefix::NamePrefix;
 pub use self::proof::{DecodedProof, OpaqueToken, Proof, TokenProof};
+use tollgate_runtime::share::CallerId;
+
 use crate::claim::{Claims, ValueError};
 
 /// Notes on an API key or a client, by name.
@@ -61,6 +63,11 @@ impl Identity {
     /// The identity of an allowed request without credentials.
     pub fn anonymous(tier: Option<Box<str>>) -> Self {
         Self { provider: "anonymous".into(), tier, is_anonymous: true, ..Self::default() }
+    }
+
+    /// Whose shares its requests use; `None` if it names neither a client nor a user.
+    pub fn caller_id(&self) -> Option<CallerId> {
+        CallerId::from_names(self.client.as_deref(), self.user.as_deref())
     }
 
     /// The identity of a request that a service allows without naming its caller.

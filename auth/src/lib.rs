@@ -69,7 +69,8 @@ pub use self::policy::{
 };
 pub use self::renames::{Aliases, Renames};
 pub use self::request::{
-    AuthRequest, EDGE_KEY, FROM_CODE_KEY, Headers, NormalizedTarget, PREVIEW_KEY,
+    AuthRequest, EDGE_KEY, FROM_CODE_KEY, Headers, NormalizedTarget, PREVIEW_KEY, ParsedOnce,
+    SCREENED_KEY, SCREENING_KEY,
 };
 pub use self::requirement::{AuthnOutcome, Requirement};
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};

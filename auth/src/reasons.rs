@@ -163,6 +163,9 @@ declare_errors! {
         POLICY_TOO_COSTLY = 403 "too_costly",
         /// The `allow` policy applied an operation to values of the wrong type.
         POLICY_TYPE = 403 "type",
+        /// The request has passed the checks that come before its body is read. An edge then asks
+        /// again, so no client gets this reason.
+        SCREENED = 403 "screened",
         /// No route matches the request. Test it with `tollgate explain --url`.
         NO_ROUTE = 404 "no_route",
         /// The proxy named a route ID that is not in `routes`.
@@ -231,6 +234,8 @@ declare_errors! {
         END_NOT_REPORTED = 503 "end_not_reported",
         /// The process will exit before a queued request of Envoy is due. Retry the request.
         SHUTTING_DOWN = 503 "shutting_down",
+        /// The node's buffers are short, and the caller has its share of them.
+        OVERFLOW = 503 "overflow",
         /// A rule reads the request body, which the proxy did not supply. Envoy needs
         /// `with_request_body`, a standalone edge a version and configuration that know the rule,
         /// and a caller of `Authorize` sends it in `values`. Forward auth never has it.

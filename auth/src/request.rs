@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::OnceLock;
 
+use tollgate_core::pairs::Pairs;
 use tollgate_core::path::NormalizedPath;
 use tollgate_core::route::{HeaderLookup, RouteRequest};
 
@@ -14,6 +16,14 @@ pub const FROM_CODE_KEY: &str = "tollgate.from_code";
 
 /// The context key that marks a request which is only explained, and so uses no API key.
 pub const PREVIEW_KEY: &str = "tollgate.preview";
+
+/// The context key that asks only for the checks that need no body. A request that passes them gets
+/// the denial [`SCREENED`](crate::reasons::SCREENED), so the key can never allow one.
+pub const SCREENING_KEY: &str = "tollgate.screening";
+
+/// The context key of a request that has passed those checks, and so has paid the limits before
+/// authentication.
+pub const SCREENED_KEY: &str = "tollgate.screened";
 
 /// A request to authorize. All fields are as the client sent them, borrowed from the proxy's
 /// message.
@@ -40,6 +50,8 @@ pub struct AuthRequest<'a> {
     pub context: Vec<(&'a str, &'a str)>,
     /// The result of routing, if the proxy is this process's edge.
     pub normalized: Option<NormalizedTarget<'a>>,
+    /// The parameters of `target`, once a rule has read them.
+    pub parameters: ParsedOnce,
 }
 
 impl<'a> AuthRequest<'a> {
@@ -58,9 +70,20 @@ impl<'a> AuthRequest<'a> {
         self.context_value(PREVIEW_KEY).is_some()
     }
 
+    /// Whether only the checks that need no body are asked for.
+    #[inline]
+    pub(crate) fn is_screening(&self) -> bool {
+        self.context_value(SCREENING_KEY).is_some()
+    }
+
     /// The text after `?`, or empty.
     pub fn query(&self) -> &'a str {
         self.target.split_once('?').map_or("", |(_, query)| query)
+    }
+
+    /// The query's parameters.
+    pub(crate) fn parameters(&self) -> &Pairs {
+        self.parameters.0.get_or_init(|| Box::new(Pairs::from_query(self.query())))
     }
 
     /// The request as routes match it, with its normalized host and path.
@@ -86,6 +109,20 @@ impl<'a> AuthRequest<'a> {
     }
 }
 
+/// A part of a request that is parsed when the first rule reads it. A clone is unparsed, because a
+/// request is cloned to change it.
+#[derive(Default)]
+pub struct ParsedOnce(OnceLock<Box<Pairs>>);
+
+impl Clone for ParsedOnce {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+// Omits the values, which may be secret.
+tollgate_core::partial_debug!(ParsedOnce { .. });
+
 /// A request's host and path as routes and policies match them, and the route that matched.
 #[derive(Clone, Copy, Debug)]
 pub struct NormalizedTarget<'a> {
@@ -102,17 +139,18 @@ pub struct NormalizedTarget<'a> {
 pub struct Headers<'a> {
     lines: Vec<(&'a str, &'a [u8])>,
     is_merged: bool,
+    cookies: ParsedOnce,
 }
 
 impl<'a> Headers<'a> {
     /// Headers of which each line has an entry of its own.
     pub fn by_line(lines: Vec<(&'a str, &'a [u8])>) -> Self {
-        Self { lines, is_merged: false }
+        Self { lines, is_merged: false, cookies: ParsedOnce::default() }
     }
 
     /// Headers whose repeated lines were joined with commas.
     pub fn merged(lines: Vec<(&'a str, &'a [u8])>) -> Self {
-        Self { lines, is_merged: true }
+        Self { lines, is_merged: true, cookies: ParsedOnce::default() }
     }
 
     /// The values of a header, each as it came; `name` is in lower case.
@@ -123,6 +161,11 @@ impl<'a> Headers<'a> {
     /// Every line.
     pub fn iter(&self) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         self.lines.iter().copied()
+    }
+
+    /// The cookies of all lines.
+    pub(crate) fn cookies(&self) -> &Pairs {
+        self.cookies.0.get_or_init(|| Box::new(Pairs::from_cookies(self.all("cookie"))))
     }
 
     /// Whether one value may be that of several lines.

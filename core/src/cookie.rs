@@ -2,10 +2,7 @@
 //!
 //! Quotes are part of a value, and hide no separator.
 
-use std::borrow::Cow;
-
-use crate::lenient_name::is_read_as;
-use crate::query::{Syntax, decode};
+use crate::query::Syntax;
 
 /// The text between two separators.
 #[derive(Clone, Copy, Debug)]
@@ -41,18 +38,6 @@ pub fn first<'a>(line: &'a str, name: &str, syntax: Syntax) -> Option<&'a str> {
     texts.find_map(|text| text.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
-/// The values of the cookies that some server reads under this name.
-pub fn values_read_as<'a>(
-    line: &'a [u8],
-    name: &str,
-    syntax: Syntax,
-) -> impl Iterator<Item = Cow<'a, str>> {
-    cookies(line, syntax).filter_map(Cookie::pair).filter_map(move |(sent, value)| {
-        let is_named = is_read_as(&decode(String::from_utf8_lossy(sent).trim()), name);
-        is_named.then(|| String::from_utf8_lossy(value.trim_ascii()))
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,11 +54,5 @@ mod tests {
             assert_eq!(first(line, "sid", Syntax::Strict), strict, "{line}");
             assert_eq!(first(line, "sid", Syntax::Lenient), lenient, "{line}");
         }
-    }
-
-    #[test]
-    fn other_spellings_of_names_count() {
-        let line = b"\xff=0; SID=1; %73id = 2; sid\xc2\xa0=3; sid; sids=4";
-        assert_eq!(Vec::from_iter(values_read_as(line, "sid", Syntax::Strict)), ["1", "2", "3"]);
     }
 }

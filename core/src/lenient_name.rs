@@ -5,6 +5,15 @@
 
 /// Whether some server reads the decoded name `sent` as `name`, or as a part of it.
 pub fn is_read_as(sent: &str, name: &str) -> bool {
+    // No reading changes the letters and digits with which a name begins, and most names differ there.
+    let mut start = sent.bytes().zip(name.bytes());
+    let differ =
+        start.find(|(one, other)| !one.is_ascii_alphanumeric() || !one.eq_ignore_ascii_case(other));
+    if differ
+        .is_some_and(|(one, other)| one.is_ascii_alphanumeric() && other.is_ascii_alphanumeric())
+    {
+        return false;
+    }
     let sent = sent.split('\0').next().unwrap_or_default().trim_start();
     let mut sent_keys = keys(sent);
     let is_nested = keys(name).next().is_some()

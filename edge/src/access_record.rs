@@ -9,6 +9,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, Version};
 use tollgate_core::time::{Monotonic, Wall};
 use tollgate_core::traffic::State;
+use tollgate_runtime::share::CallerId;
 
 use crate::client::Downstream;
 use crate::framing::RefusedHead;
@@ -152,6 +153,13 @@ pub struct LoggedCaller {
 }
 
 impl AccessRecord {
+    /// The request's client, or else its user or its address.
+    pub fn caller_id(&self) -> CallerId {
+        let client = self.caller.as_ref().and_then(|caller| caller.client_id.as_deref());
+        let named = CallerId::from_names(client, self.subject.as_deref());
+        named.unwrap_or_else(|| CallerId::from_address(self.client.or(self.peer)))
+    }
+
     /// The rollout that it was a part of, and whether the new version got it.
     pub fn rollout(&self) -> Option<(&Arc<str>, bool)> {
         self.sample.as_ref().map(|sample| (&sample.rollout.name, sample.is_canary))

@@ -17,7 +17,8 @@ use tollgate_core::route::HeaderLookup;
 use tollgate_json::{Found, Pointer};
 use tollgate_usage::{RequestSize, request_size};
 
-use crate::buffer::{BODY_BYTES_MAX, BufferError, Encoding};
+use crate::buffer::{BODY_BYTES_MAX, BufferError, BufferedBody, Encoding};
+use crate::headers::BodyHeaders;
 use crate::transform::canonical_json_type;
 
 /// The longest form that is read only for its `_method` fields.
@@ -166,6 +167,24 @@ impl BodyReader {
             reading.add(FORM_METHODS_KEY.into(), methods);
         }
         reading
+    }
+
+    /// Like [`Self::read`] for a whole body, which it returns. Other requests need not wait for it.
+    pub async fn read_buffered(
+        self: &Arc<Self>,
+        method: &str,
+        headers: &(dyn HeaderLookup + Sync),
+        body: BufferedBody,
+    ) -> (BodyReading, BufferedBody) {
+        let reader = Arc::clone(self);
+        let method = method.to_owned();
+        let headers = BodyHeaders::new(headers);
+        let encoding = Encoding::parse(headers.content_encoding.as_deref().unwrap_or_default());
+        let read = move |body: BufferedBody| {
+            (reader.read(&method, &headers, RequestBody::Whole(body.as_ref())), body)
+        };
+        // A body with an unknown encoding is not decoded.
+        body.process(encoding.unwrap_or(Encoding::Identity), read).await
     }
 
     /// `None` if no rule can read a body of this type.

@@ -29,6 +29,9 @@ pub(crate) enum UploadError {
     Aborted,
     #[error("timed out waiting for the client to send the request body")]
     Timeout,
+    /// Also ends a response.
+    #[error("the gateway's buffers are short, and this caller has its share of them")]
+    Shortage,
 }
 
 impl Body for ClientBody {
@@ -38,7 +41,9 @@ impl Body for ClientBody {
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<UploadError> {
         match self.get_mut() {
             Self::Http1(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
-            Self::Http2(body) => Pin::new(body).poll_frame(cx).map_err(|_| UploadError::Aborted),
+            Self::Http2(body) => Pin::new(&mut *body).poll_frame(cx).map_err(|_| {
+                if body.is_dropped() { UploadError::Shortage } else { UploadError::Aborted }
+            }),
             Self::Whole(body) if !body.is_empty() => {
                 Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut **body)))))
             }

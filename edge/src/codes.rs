@@ -101,9 +101,10 @@ declare_errors! {
         /// The circuit breaker of the route or of every endpoint is open. `Retry-After` gives the
         /// retry delay.
         BREAKER_OPEN = 503 "breaker_open",
-        /// The edge's memory for buffered bodies is exhausted. `Retry-After` is 1.
-        BUFFERS_FULL = 503 "overflow",
-        /// The upstream has `max_requests` requests in flight. `Retry-After` is 1.
+        /// The edge is short of memory or connections, and the caller has its share of them.
+        /// `Retry-After` is 1. If many callers get this, raise the memory limit or `ulimit -Hn`.
+        SHORTAGE = 503 "overflow",
+        /// The caller has its share of the upstream's `max_requests`. `Retry-After` is 1.
         OVERFLOW = 503 "overflow",
         /// The edge is shutting down, and a limit's queue would hold the request for too long.
         /// `Retry-After` is 1.

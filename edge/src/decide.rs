@@ -13,6 +13,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::name_set::NameSet;
 use tollgate_core::path::NormalizedPath;
+use tollgate_runtime::share::CallerId;
 
 use crate::access_record::LoggedCaller;
 use crate::body_reader::BodyReading;
@@ -32,7 +33,7 @@ pub trait Decide: 'static {
     fn snapshot(&self) -> Self::Snapshot;
 
     /// Authorizes a request and charges its limits. Called once per client request, regardless of
-    /// retries.
+    /// retries, and once more before that if the request is [screened](Stage::Screening).
     fn decide(
         &self,
         snapshot: &Self::Snapshot,
@@ -85,9 +86,23 @@ impl DecisionRequest<'_> {
     }
 }
 
+/// The part of a request's decision that the edge asks for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Stage {
+    /// All of it.
+    #[default]
+    Whole,
+    /// The checks that need no body: blocks, the limits before authentication, and credentials.
+    Screening,
+    /// All of it, for a request that screening has passed and charged to those limits.
+    Screened,
+}
+
 /// The edge's input for a request's limits, and the decider's output.
 #[derive(Default)]
 pub struct AdmissionState {
+    /// The part of the decision that is asked for.
+    pub stage: Stage,
     /// The reader for the route's rules on the body.
     pub body: BodyReading,
     /// Whether the edge can hold the request back.
@@ -100,6 +115,8 @@ pub struct AdmissionState {
     pub holds: bool,
     /// Whether the edge returns the billed hits of a request that reaches no upstream.
     pub refunds: bool,
+    /// Output: the caller of a request that has passed screening. The verdict then means nothing.
+    pub screened: Cell<Option<CallerId>>,
     /// Output: the slots, estimates and billed hits that the allowed request holds.
     pub completion: Cell<Option<Box<dyn Completion>>>,
     /// Output: completes when the request may leave, if its holds must be confirmed first.
@@ -164,12 +181,12 @@ pub struct Allowed {
 
 impl Allowed {
     /// The subject for logs: the user, or else the client.
-    pub(crate) fn subject(&self) -> Option<Arc<str>> {
-        self.caller(None).subject.cloned()
+    pub(crate) fn subject(&self) -> Option<&Arc<str>> {
+        self.user.as_ref().or(self.client.as_ref())
     }
 
-    /// The sender of a request from this address.
-    pub(crate) fn caller(&self, address: Option<IpAddr>) -> Caller<'_> {
-        Caller { address, subject: self.user.as_ref().or(self.client.as_ref()) }
+    /// The sender of a request from this address, which uses the shares of `id`.
+    pub(crate) fn caller(&self, address: Option<IpAddr>, id: CallerId) -> Caller<'_> {
+        Caller { id, address, subject: self.subject() }
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use http::{HeaderMap, Response};
 use http_body::Body as _;
 use tollgate_core::traffic::Outcome;
+use tollgate_runtime::share::ShortageError;
 
 use crate::Service;
 use crate::access_record::AccessRecord;
@@ -219,6 +220,7 @@ impl From<UpstreamError> for EdgeError {
                 let message = "too many concurrent requests to the upstream";
                 return Self { retry_after: Some(1), ..Self::new(codes::OVERFLOW, message) };
             }
+            UpstreamError::Shortage => return ShortageError.into(),
             UpstreamError::NoAddress => {
                 let message = "cannot resolve the upstream's host name";
                 (codes::UPSTREAM_UNKNOWN, message)

@@ -215,7 +215,7 @@ fn hides_values(body: &BodyEdits) -> bool {
 
 /// Removing `/stream_options` protects nothing: it tells ext_proc too not to ask for the usage.
 fn only_drops_usage_option(body: &BodyEdits) -> bool {
-    let mut others = body.edits.clone();
+    let mut others = (*body.edits).clone();
     others.remove.retain(|pointer| !pointer.starts_with("stream_options"));
     others.is_empty() && !body.edits.is_empty()
 }

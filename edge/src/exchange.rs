@@ -10,40 +10,37 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{HeaderName, HeaderValue, ORIGIN};
+use http::header::ORIGIN;
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Request, Response, Version};
-use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Clock;
 use tollgate_runtime::boxed::out_of_line;
+use tollgate_runtime::share::{CallerId, Permit};
 
 use crate::access_record::{AccessRecord, RequestObserver};
 use crate::acme_challenge::{self, ACME_PREFIX};
-use crate::admission_bounds::AdmissionBounds;
-use crate::buffer::BufferBudget;
 use crate::client::Downstream;
 use crate::client_body::ClientBody;
 use crate::codes;
-use crate::compression::EncoderSlots;
 use crate::connection_context::ConnectionContext;
-use crate::cors::UpstreamHeaders;
-use crate::decide::{Allowed, Decide};
+use crate::decide::Decide;
 use crate::failure::EdgeError;
 use crate::framing::ActiveRequest;
 use crate::grpc::{grpc_status, has_status_trailer, is_grpc};
 use crate::headers::request_id::{IdGenerator, REQUEST_ID, is_valid_id};
-use crate::headers::{add_absent, hop_by_hop, rate_limit};
+use crate::headers::{add_absent, hop_by_hop};
 use crate::http2_request::validate_headers;
 use crate::meter::Meter;
 use crate::parking::WarmSlots;
+use crate::pools::EdgePools;
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, check_method, routing_host};
+use crate::request_shares::RequestShares;
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
 use crate::response_kind::response_kind;
 use crate::route_table::{Route, RouteTable};
 use crate::routing::{self, RoutedRequest};
-use crate::template::TemplateVars;
 use crate::upgrade_request::UpgradeRequest;
 use crate::upstream::{Upload, Upstreams};
 use crate::watch::{Watch, WatchList};
@@ -57,11 +54,9 @@ const PROTECTED_HEADER: EdgeError = EdgeError::new(
 pub struct Edge<D> {
     pub(crate) decide: D,
     pub(crate) upstreams: Upstreams,
-    pub(crate) buffers: BufferBudget,
-    pub(crate) admission: AdmissionBounds,
+    pub(crate) pools: Rc<EdgePools>,
     pub(crate) ids: IdGenerator,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) encoders: EncoderSlots,
     pub(crate) observer: Rc<dyn RequestObserver>,
     pub(crate) watches: WatchList,
     pub(crate) is_rechecking: Cell<bool>,
@@ -86,6 +81,7 @@ pub(crate) struct Exchange<'a, S> {
     pub(crate) active: Option<&'a ActiveRequest>,
     pub(crate) watch: &'a Watch,
     pub(crate) record: &'a mut AccessRecord,
+    pub(crate) shares: &'a mut RequestShares,
     pub(crate) upload: &'a mut Option<Upload>,
     /// Present once the request holds slots or estimates.
     pub(crate) meter: &'a mut Option<Rc<Meter>>,
@@ -98,19 +94,18 @@ impl<D: Decide> Edge<D> {
     /// receives every finished request.
     pub fn new(
         decide: D,
+        pools: EdgePools,
         secret: [u8; 16],
         clock: Arc<dyn Clock>,
         observer: Rc<dyn RequestObserver>,
     ) -> Self {
-        let upstreams = Upstreams::new(Arc::clone(&clock));
+        let upstreams = Upstreams::new(Arc::clone(&clock), &pools);
         Self {
             decide,
             upstreams,
-            buffers: BufferBudget::default(),
-            admission: AdmissionBounds::default(),
+            pools: Rc::new(pools),
             ids: IdGenerator::new(secret),
             clock,
-            encoders: EncoderSlots::default(),
             observer,
             watches: WatchList::default(),
             is_rechecking: Cell::new(false),
@@ -123,7 +118,7 @@ impl<D: Decide> Edge<D> {
         client.is_trusted_proxy(&self.decide.snapshot())
     }
 
-    /// Assigns a request ID and handles the request.
+    /// Assigns a request ID and handles the request. `stream` is the memory of an HTTP/2 stream.
     pub(crate) async fn handle(
         &self,
         mut head: Parts,
@@ -131,6 +126,7 @@ impl<D: Decide> Edge<D> {
         conn: &ConnectionContext,
         active: Option<ActiveRequest>,
         watch: Rc<Watch>,
+        stream: Option<Permit>,
     ) -> Response<ResponseBody> {
         let mut unread = Some(body);
         if let Some(refused) = active.as_ref().and_then(ActiveRequest::refused_head) {
@@ -147,6 +143,7 @@ impl<D: Decide> Edge<D> {
             Box::new_uninit(),
             RecordGuard {
                 record: AccessRecord::new(&head, id, &conn.client, wall, monotonic),
+                shares: RequestShares::new(&self.pools, stream),
                 upload: None,
                 meter: None,
                 observer: Rc::clone(&self.observer),
@@ -156,7 +153,7 @@ impl<D: Decide> Edge<D> {
                 watch,
             },
         );
-        let RecordGuard { record, upload, meter, active, watch, .. } = &mut *guard;
+        let RecordGuard { record, shares, upload, meter, active, watch, .. } = &mut *guard;
         let active = active.as_ref();
         record.refused_head = active.and_then(ActiveRequest::refused_head).cloned().map(Box::new);
         record.trace = self.observer.start_trace(&mut head.headers, is_trusted_proxy);
@@ -173,8 +170,17 @@ impl<D: Decide> Edge<D> {
             Some(refused) => Err(EdgeError::framing(refused)),
             None => {
                 let (snapshot, unread) = (&snapshot, &mut unread);
-                let exchange =
-                    Exchange { conn, snapshot, active, watch, record, upload, meter, unread };
+                let exchange = Exchange {
+                    conn,
+                    snapshot,
+                    active,
+                    watch,
+                    record,
+                    shares,
+                    upload,
+                    meter,
+                    unread,
+                };
                 self.relay(head, exchange).await
             }
         };
@@ -203,14 +209,13 @@ impl<D: Decide> Edge<D> {
         response
     }
 
-    /// Responds to an unparsable HTTP/2 request and reports it.
-    pub(crate) fn refuse(&self, refused: ErrorCode, conn: &ConnectionContext) -> Response<Bytes> {
+    /// Responds to an HTTP/2 request whose head is not read, and reports it.
+    pub(crate) fn refuse(&self, failure: &EdgeError, conn: &ConnectionContext) -> Response<Bytes> {
         let (wall, monotonic) = (self.clock.wall(), self.clock.monotonic());
         let (mut head, ()) = Request::new(()).into_parts();
         head.version = Version::HTTP_2;
         let id = self.ids.request_id(wall);
         let mut record = AccessRecord::new(&head, id.clone(), &conn.client, wall, monotonic);
-        let failure = EdgeError::framing(refused);
         (record.reason, record.status, record.is_complete) = (failure.reason, failure.status, true);
         record.refused_head = Some(Box::default());
         self.observer.on_complete(&record);
@@ -243,6 +248,7 @@ impl<D: Decide> Edge<D> {
         downstream.check_host(normalized_host)?;
         let (client, source) = client_address(downstream, table, &mut headers);
         exchange.record.client = client;
+        exchange.shares.identify(CallerId::from_address(client))?;
         let path = table.normalize(target, normalized_host, &method, &headers, client);
         let path = path.map_err(request_context::ambiguous_path)?;
         if let Some(challenges) = &downstream.challenges
@@ -334,52 +340,4 @@ fn client_address(
     let Some(peer) = downstream.peer else { return (None, ClientSource::Connection) };
     let (client, source) = downstream.trusted_proxies(table).resolve_client(peer, headers);
     (Some(client), source)
-}
-
-/// Adds rate limit, caching and route headers to a response.
-pub(crate) fn finalize_response(
-    mut response: Response<ResponseBody>,
-    ctx: &RoutedRequest<'_>,
-    allowed: Allowed,
-) -> Response<ResponseBody> {
-    let Route { caching, response_headers, cors, .. } = ctx.route;
-    if cors.is_some() && response.body().is_relayed() {
-        let names = UpstreamHeaders::new(response.headers(), response_headers);
-        response.extensions_mut().insert(names);
-    }
-    let headers = response.headers_mut();
-    let mut is_personal = caching.inspect(headers, &allowed);
-    if !response_headers.is_empty() {
-        response_headers.apply(headers, &TemplateVars::new(ctx));
-        is_personal = is_personal || caching.inspect_edited(headers, &allowed);
-    }
-    caching.enforce(headers, is_personal);
-    rate_limit::add(headers, allowed.limit_headers, response_headers);
-    response
-}
-
-/// Adds the rate-limit headers to the error of a request that was charged.
-#[cold]
-pub(crate) fn finalize_error(
-    mut error: EdgeError,
-    ctx: &RoutedRequest<'_>,
-    limit_headers: &[(HeaderName, HeaderValue)],
-) -> EdgeError {
-    let headers = error.headers_mut();
-    headers.extend(limit_headers.iter().cloned());
-    rate_limit::edit_denial(headers, &ctx.route.response_headers);
-    error
-}
-
-/// Adds the headers of [`finalize_response`] or of [`finalize_error`].
-#[inline]
-pub(crate) fn finalize(
-    result: Result<Response<ResponseBody>, impl Into<EdgeError>>,
-    ctx: &RoutedRequest<'_>,
-    allowed: Allowed,
-) -> Result<Response<ResponseBody>, EdgeError> {
-    match result {
-        Ok(response) => Ok(finalize_response(response, ctx, allowed)),
-        Err(error) => Err(finalize_error(error.into(), ctx, &allowed.limit_headers)),
-    }
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tollgate_core::error_code::ErrorCode;
+use tollgate_runtime::share::ShortageError;
 
 use crate::codes;
 use crate::grpc::{GRPC, GRPC_MESSAGE, GRPC_STATUS};
@@ -105,6 +106,15 @@ impl EdgeError {
             (GRPC_STATUS, codes::grpc_code(self.status.as_u16()).into()),
             (GRPC_MESSAGE, HeaderValue::from_static(self.reason)),
         ])
+    }
+}
+
+impl From<ShortageError> for EdgeError {
+    #[cold]
+    fn from(_: ShortageError) -> Self {
+        let message = "the gateway is short of memory or connections, and this caller has its share \
+                       of them; send fewer requests at once, and retry";
+        Self { retry_after: Some(1), ..Self::new(codes::SHORTAGE, message) }
     }
 }
 

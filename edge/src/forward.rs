@@ -14,8 +14,9 @@ use crate::client_body::ClientBody;
 use crate::connection_context::ConnectionContext;
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::Dispatch;
-use crate::exchange::{Edge, Exchange, RequestParts, finalize, finalize_error};
+use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
+use crate::finalize::{finalize, finalize_error};
 use crate::framing::InterimSender;
 use crate::grpc::is_grpc;
 use crate::header_value::value;
@@ -24,6 +25,7 @@ use crate::headers::{cdn_loop, find, hop_by_hop, remove_if, trace};
 use crate::meter::Meter;
 use crate::protocol::Protocol;
 use crate::request_context::RequestContext;
+use crate::request_shares::RequestShares;
 use crate::response::ResponseBody;
 use crate::reverse_rewrite;
 use crate::rewrite::{AMBIGUOUS_TARGET, rewrite_target};
@@ -48,7 +50,7 @@ impl<D: Decide> Edge<D> {
         exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
         let RequestParts { mut headers, hop_options, upgrade, edited } = parts;
-        let record = exchange.record;
+        let Exchange { conn, record, shares, .. } = exchange;
         let service = self.pick_version(forward, ctx, &allowed, &headers, &mut record.sample);
         record.service = Some(Arc::clone(&service.name));
         record.expect_response(&headers, upgrade.is_some());
@@ -56,13 +58,14 @@ impl<D: Decide> Edge<D> {
             .map_err(|error| finalize_error(error, ctx, &allowed.limit_headers))?;
         let deadline = find(&headers, GRPC_TIMEOUT).and_then(grpc_timeout);
         let edit = |headers: &mut HeaderMap| edit_interim(headers, ctx);
-        let interim = Some(&InterimSender { writer: &exchange.conn.interim, edit: &edit });
-        let (caller, meter) = (allowed.caller(ctx.client), &*exchange.meter);
+        let interim = Some(&InterimSender { writer: &conn.interim, edit: &edit });
+        let caller = allowed.caller(ctx.client, shares.caller());
+        let meter = &*exchange.meter;
         let trailers = hop_options.trailers || meter.as_deref().is_some_and(Meter::reads_trailers);
-        let logins = &exchange.conn.logins;
+        let logins = &conn.logins;
         let dispatch = Dispatch { forward, caller, deadline, trailers, interim, logins, meter };
         let affinity = Affinity::new(forward, service, ctx, &headers);
-        self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
+        self.set_upstream_headers(&mut headers, ctx, &conn.forwarded, forward, &allowed);
         let mut head = request_head(ctx, forward, service, uri, headers);
         let mut call = dispatch.call(service);
         call.sticky_endpoint = affinity.as_ref().and_then(|affinity| affinity.endpoint);
@@ -72,20 +75,21 @@ impl<D: Decide> Edge<D> {
         if let (Some(request), Some(active), true) = (upgrade, exchange.active, is_h1) {
             set_upgrade_headers(&mut head.headers, &request.protocol, edited.is_some());
             let body = edited.unwrap_or_else(Upload::empty);
-            let upgrade = PendingUpgrade { conn: exchange.conn, request, body, active, meter };
+            let upgrade = PendingUpgrade { conn, request, body, active, meter, shares };
             let mut result =
                 out_of_line(|| self.handshake(forward, &call, &head, upgrade, record)).await;
             record.record_outcome(&result, deadline);
             conclude(&mut result, ctx, forward, meter.as_ref(), affinity.as_deref(), record);
             return finalize(result, ctx, allowed);
         }
-        let open = |body| self.open_upload(body, forward, &head, exchange.conn);
+        let open = |body| self.open_upload(body, forward, &head, conn, shares);
         let upload = match &edited {
             // Held only while a retry may need it.
             Some(edited) => edited,
             None => exchange.upload.insert(exchange.unread.take().map_or_else(Upload::empty, open)),
         };
-        let copy = forward.mirror.as_ref().and_then(|it| self.select_copy(it, ctx, upload));
+        let copy =
+            forward.mirror.as_ref().and_then(|it| self.select_copy(it, ctx, caller.id, upload));
         let fallback = forward.fallback.as_deref().filter(|fallback| !fallback.is(service));
         call.has_fallback = fallback.is_some();
         let result = if forward.breakers.is_empty() {
@@ -123,10 +127,11 @@ impl<D: Decide> Edge<D> {
         forward: &Forward,
         head: &RequestHead,
         conn: &ConnectionContext,
+        shares: &RequestShares,
     ) -> Upload {
         // gRPC streams may legitimately be idle.
         let timeout = conn.body_timeout.filter(|_| !is_grpc(&head.headers));
-        let upload = Upload::new(body, forward.body_bytes_max, &self.clock, timeout);
+        let upload = Upload::new(body, forward.body_bytes_max, &self.clock, timeout, shares);
         if forward.limits_messages(&head.method, &head.headers) {
             upload.limit_messages();
         }
@@ -211,6 +216,9 @@ fn measure(
         // An upstream works on the messages of a stream as they arrive.
         Err(UpstreamError::BodyAborted | UpstreamError::BodyTimeout) => meter.fail(true, None),
         Err(UpstreamError::BodyTooLong) if meter.is_grpc() => meter.fail(true, None),
+        Err(UpstreamError::Shortage) if meter.is_grpc() => {
+            meter.fail(record.reached_upstream, None)
+        }
         Ok(_) | Err(UpstreamError::Deadline) => meter.fail(record.reached_upstream, None),
         Err(error) => {
             let status = Some(EdgeError::from(*error).status).filter(StatusCode::is_server_error);

@@ -51,7 +51,7 @@ pub(crate) fn serve<D: Decide>(
             let watch = conn.watches.acquire(&edge.watches, &conn.client.handle);
             let (head, body) = request.into_parts();
             let response =
-                edge.handle(head, ClientBody::Http1(body), &conn, Some(active), watch).await;
+                edge.handle(head, ClientBody::Http1(body), &conn, Some(active), watch, None).await;
             tracker.finish();
             if conn.interim.is_pending() {
                 return Ok(out_of_line(|| conn.interim.after_flush(response)).await);

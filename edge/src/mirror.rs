@@ -10,13 +10,14 @@ use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
+use tollgate_runtime::share::{CallerId, Permit};
 
 use crate::access_record::MirrorResult;
 use crate::decide::Decide;
 use crate::exchange::Edge;
 use crate::route_table::Mirror;
 use crate::routing::RoutedRequest;
-use crate::upstream::{AttemptLog, Call, ConcurrencySlot, RequestHead, Upload, Upstreams};
+use crate::upstream::{AttemptLog, Call, Caller, RequestHead, Upload, Upstreams};
 
 /// Reading a short response keeps its connection usable; a longer one is cut off.
 const DISCARDED_BYTES_MAX: usize = 1 << 20;
@@ -26,7 +27,7 @@ pub(crate) struct PendingCopy<'a> {
     pub(crate) mirror: &'a Mirror,
     route: &'a Arc<str>,
     /// Taken before the body is kept, so that it bounds that memory too.
-    slot: ConcurrencySlot,
+    slot: Permit,
 }
 
 impl<D: Decide> Edge<D> {
@@ -36,6 +37,7 @@ impl<D: Decide> Edge<D> {
         &self,
         mirror: &'a Mirror,
         ctx: &RoutedRequest<'a>,
+        caller: CallerId,
         upload: &Upload,
     ) -> Option<Box<PendingCopy<'a>>> {
         let route = ctx.route_id;
@@ -45,7 +47,10 @@ impl<D: Decide> Edge<D> {
             return None;
         }
         let slot = match mirror.service.has_healthy(self.clock.monotonic()) {
-            true => mirror.service.mirror_slot(mirror.requests_max).ok_or(MirrorResult::Overflow),
+            true => mirror
+                .service
+                .mirror_slot(caller, mirror.requests_max)
+                .ok_or(MirrorResult::Overflow),
             false => Err(MirrorResult::Unhealthy),
         };
         let slot = slot.inspect_err(|dropped| self.observer.on_mirror(route, *dropped)).ok()?;
@@ -70,7 +75,8 @@ impl<D: Decide> Edge<D> {
         let (upstreams, observer) = (self.upstreams.fork(), Rc::clone(&self.observer));
         // The task ends with its core, or by the service's timeouts.
         TaskTracker::new().spawn_local(async move {
-            let call = Call { trailers, ..Call::new(&service) };
+            let caller = Caller { id: slot.caller(), ..Caller::default() };
+            let call = Call { caller, trailers, ..Call::new(&service) };
             let status = send_and_discard(&upstreams, &call, &head, &upload).await;
             observer.on_mirror(&route, status.map_or(MirrorResult::Failed, MirrorResult::Status));
             drop(slot);

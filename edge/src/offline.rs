@@ -52,7 +52,8 @@ impl<D: Decide> Edge<D> {
         let (head, body) = request.into_parts();
         let is_head = head.method == Method::HEAD;
         let watch = conn.watches.acquire(&self.watches, &conn.client.handle);
-        let response = self.handle(head, ClientBody::Whole(body.into()), &conn, None, watch).await;
+        let response =
+            self.handle(head, ClientBody::Whole(body.into()), &conn, None, watch, None).await;
         let (mut head, body) = response.into_parts();
         let length = body.size_hint().exact();
         let body = body.collect().await.map(|all| all.to_bytes()).unwrap_or_default();

@@ -3,7 +3,7 @@
 //! It ignores the media type, as many servers do. Its caller reads the body.
 
 use http::HeaderMap;
-use tollgate_core::response::UsageFormat;
+use tollgate_core::response::{Prompt, UsageFormat};
 
 use crate::buffer::{BufferedBody, Encoding, decompress};
 use crate::codes;
@@ -25,6 +25,14 @@ pub struct PromptReader {
     asks: bool,
     /// A member of the body could switch the usage off, so an unreadable body is refused.
     is_strict: bool,
+}
+
+/// A request's decoded body, and what was found in it.
+struct ParsedRequest {
+    body: BufferedBody,
+    prompt: Option<Prompt>,
+    /// Whether the body was changed to ask for the usage.
+    asks_for_usage: bool,
 }
 
 impl PromptReader {
@@ -62,7 +70,7 @@ impl PromptReader {
     ///
     /// # Errors
     /// As for [`Self::needs_body`].
-    pub fn read(
+    pub async fn read(
         self,
         body: &mut BufferedBody,
         bytes_max: u64,
@@ -73,30 +81,42 @@ impl PromptReader {
             return Ok(false);
         }
         let encoding = Encoding::from_headers(headers)?;
-        *body = decompress(body.take(), encoding, bytes_max)?;
-        let read = tollgate_usage::read_prompt(self.format, &body.bytes).and_then(|prompt| {
-            Ok((prompt, if self.asks { tollgate_usage::ask_for_usage(&body.bytes)? } else { None }))
-        });
-        let edited = match read {
-            Ok((it, _)) if self.is_strict && it.is_background && it.output_cap.is_none() => {
-                return Err(UNCAPPED);
-            }
-            Ok((prompt, edited)) => {
-                meter.set_prompt(prompt);
-                edited
-            }
-            // No server reads a multipart upload as JSON.
-            Err(_) if body.bytes.starts_with(b"--") || !self.is_strict => None,
-            Err(_) => return Err(TransformError::Json.to_request_error()),
-        };
-        let is_changed = edited.is_some() || encoding != Encoding::Identity;
+        let parse = move |sent| self.parse(decompress(sent, encoding, bytes_max)?);
+        let parsed = body.take().process(encoding, parse).await?;
+        *body = parsed.body;
+        if let Some(prompt) = parsed.prompt {
+            meter.set_prompt(prompt);
+        }
+        if parsed.asks_for_usage {
+            meter.hide_usage_event();
+        }
+        let is_changed = parsed.asks_for_usage || encoding != Encoding::Identity;
         if is_changed {
             strip_body_headers(headers);
         }
-        if let Some(edited) = edited {
-            *body = body.take().replace(edited)?;
-            meter.hide_usage_event();
-        }
         Ok(is_changed)
+    }
+
+    fn parse(self, body: BufferedBody) -> Result<ParsedRequest, EdgeError> {
+        let read = tollgate_usage::read_prompt(self.format, &body.bytes).and_then(|prompt| {
+            Ok((prompt, if self.asks { tollgate_usage::ask_for_usage(&body.bytes)? } else { None }))
+        });
+        match read {
+            Ok((it, _)) if self.is_strict && it.is_background && it.output_cap.is_none() => {
+                Err(UNCAPPED)
+            }
+            Ok((prompt, Some(edited))) => {
+                let body = body.replace(edited)?;
+                Ok(ParsedRequest { body, prompt: Some(prompt), asks_for_usage: true })
+            }
+            Ok((prompt, None)) => {
+                Ok(ParsedRequest { body, prompt: Some(prompt), asks_for_usage: false })
+            }
+            // No server reads a multipart upload as JSON.
+            Err(_) if body.bytes.starts_with(b"--") || !self.is_strict => {
+                Ok(ParsedRequest { body, prompt: None, asks_for_usage: false })
+            }
+            Err(_) => Err(TransformError::Json.to_request_error()),
+        }
     }
 }

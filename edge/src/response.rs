@@ -20,6 +20,7 @@ use crate::framing::{ActiveRequest, PollFrame};
 use crate::grpc::grpc_status;
 use crate::headers::hop_by_hop;
 use crate::meter::{Meter, RequestEnd};
+use crate::request_shares::{PieceCounter, RequestShares};
 use crate::upstream::{
     BodyError, BreakerPermit, RouteCircuit, SharedClock, StreamBody, Upload, UpstreamBody, cause,
 };
@@ -43,6 +44,7 @@ enum BodySource {
 /// Reports a request on drop, when its response has finished or was abandoned.
 pub(crate) struct RecordGuard {
     pub(crate) record: AccessRecord,
+    pub(crate) shares: RequestShares,
     pub(crate) upload: Option<Upload>,
     pub(crate) meter: Option<Rc<Meter>>,
     pub(crate) watch: Rc<Watch>,
@@ -166,7 +168,20 @@ impl Body for ResponseBody {
         {
             hop_by_hop::strip_unframed(trailers);
         }
-        if let Some(RecordGuard { record, has_grpc_trailers, .. }) = this.guard.as_deref_mut() {
+        if let Some(RecordGuard { record, shares, has_grpc_trailers, .. }) =
+            this.guard.as_deref_mut()
+        {
+            // A local body is counted as a whole.
+            if let Poll::Ready(Some(Ok(frame))) = &mut polled
+                && let Some(data) = frame.data_mut()
+                && PieceCounter::counts(record.sent + data.len() as u64)
+                && !matches!(this.body, BodySource::Local(_))
+            {
+                match shares.piece_counter().count(std::mem::take(data)) {
+                    Ok(counted) => *data = counted,
+                    Err(_) => polled = Poll::Ready(Some(Err(UploadError::Shortage.into()))),
+                }
+            }
             match &polled {
                 Poll::Ready(None) => record.is_complete = true,
                 Poll::Ready(Some(Ok(frame))) => {
@@ -218,7 +233,10 @@ impl Drop for ResponseBody {
             meter.keep(body);
         }
         let Some(mut guard) = self.guard.take() else { return };
-        guard.record.is_complete |= is_complete;
+        // The last piece may have been read, and found no room.
+        let is_cut = guard.record.reason == codes::SHORTAGE.name()
+            && !matches!(self.body, BodySource::Local(_));
+        guard.record.is_complete |= is_complete && !is_cut;
         if guard.meter.is_some() {
             // A slot is freed only after the upstream's stream is closed.
             self.body = BodySource::Local(Full::default());
@@ -282,6 +300,7 @@ impl AccessRecord {
             UploadError::TooLong => codes::BODY_TOO_LONG,
             UploadError::Aborted => codes::BODY,
             UploadError::Timeout => codes::REQUEST_TIMEOUT,
+            UploadError::Shortage => codes::SHORTAGE,
         }
         .name();
         (has_grpc_trailers && error == UploadError::TooLong).then(|| {

@@ -6,16 +6,17 @@ use std::borrow::Cow;
 use http::header::{CONTENT_LENGTH, ORIGIN};
 use http::{HeaderMap, Response};
 use tollgate_runtime::boxed::out_of_line;
+use tollgate_runtime::share::{CallerId, ShortageError};
 
 use crate::DirectResponse;
 use crate::caching;
+use crate::client_body::ClientBody;
 use crate::cors::{Cors, UpstreamHeaders};
 use crate::decide::{AdmissionState, Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
-use crate::exchange::{
-    Edge, Exchange, RequestParts, error_response, finalize, finalize_error, finalize_response,
-};
+use crate::exchange::{Edge, Exchange, RequestParts, error_response};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
+use crate::finalize::{finalize, finalize_error, finalize_response};
 use crate::grpc::is_grpc;
 use crate::headers::{add_absent, cdn_loop, rate_limit};
 use crate::preflight;
@@ -38,7 +39,8 @@ impl<D: Decide> Edge<D> {
         let negotiated = compression
             .map(|it| it.negotiate(ctx.method, exchange.record.version, &mut parts.headers));
         let record = exchange.record;
-        let exchange = Exchange { record: &mut *record, ..exchange };
+        let shares = exchange.shares;
+        let exchange = Exchange { record: &mut *record, shares: &mut *shares, ..exchange };
         let result = match &ctx.route.cors {
             Some(cors) => self.with_cors(cors, ctx, parts, exchange).await,
             None => self.with_error_format(ctx, parts, exchange).await,
@@ -52,7 +54,10 @@ impl<D: Decide> Edge<D> {
             add_always_headers(response.headers_mut(), ctx);
         }
         Ok(match compression.zip(negotiated) {
-            Some((it, negotiated)) => it.apply(response, ctx.method, negotiated, &self.encoders),
+            Some((it, negotiated)) => {
+                let permit = self.pools.encoders.permit(shares.caller());
+                it.apply(response, ctx.method, negotiated, permit)
+            }
             None => response,
         })
     }
@@ -114,6 +119,7 @@ impl<D: Decide> Edge<D> {
         };
         if ctx.route.admission.is_none() {
             exchange.start_watch(&mut verdict, ctx, &parts.headers, None);
+            exchange.enter(&verdict, ctx)?;
         }
         if let Some(trace) = &exchange.record.trace {
             let allowed =
@@ -132,7 +138,6 @@ impl<D: Decide> Edge<D> {
                 return Ok(ResponseBody::local(response));
             }
         };
-        exchange.record.subject = allowed.subject();
         if exchange.snapshot.has_response_edits {
             entity_tag::restore_preconditions(ctx.method, &mut parts.headers);
         }
@@ -200,6 +205,37 @@ impl<D: Decide> Edge<D> {
             admission,
         };
         self.decide.decide(snapshot, &request).await
+    }
+}
+
+impl<S> Exchange<'_, S> {
+    /// Counts an allowed request for its client, and takes its connections.
+    #[inline]
+    pub(crate) fn enter(
+        &mut self,
+        verdict: &EdgeVerdict,
+        ctx: &RoutedRequest<'_>,
+    ) -> Result<(), EdgeError> {
+        let EdgeVerdict::Allowed(allowed) = verdict else { return Ok(()) };
+        self.record.subject = allowed.subject().cloned();
+        let named = CallerId::from_names(allowed.client.as_deref(), allowed.user.as_deref());
+        let entered = self.enter_as(named.unwrap_or(self.shares.caller()), ctx);
+        entered.map_err(|error| finalize_error(error.into(), ctx, &allowed.limit_headers))
+    }
+
+    /// Counts the request for this caller, and takes its connections.
+    #[inline]
+    pub(crate) fn enter_as(
+        &mut self,
+        caller: CallerId,
+        ctx: &RoutedRequest<'_>,
+    ) -> Result<(), ShortageError> {
+        self.shares.identify(caller)?;
+        if let Some(ClientBody::Http2(body)) = &self.unread {
+            body.transfer(caller)?;
+        }
+        let upstreams = ctx.route.action.http1_requests();
+        self.shares.occupy(upstreams.max(usize::from(self.active.is_some())))
     }
 }
 

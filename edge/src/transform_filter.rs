@@ -17,8 +17,9 @@ use crate::caching;
 use crate::codes;
 use crate::decide::{Allowed, Decide};
 use crate::entity_tag::{self, EDITED};
-use crate::exchange::{Edge, Exchange, RequestParts, finalize_error};
+use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
+use crate::finalize::finalize_error;
 use crate::grpc::is_grpc;
 use crate::prompt_reader::PromptReader;
 use crate::response::ResponseBody;
@@ -67,6 +68,7 @@ impl<D: Decide> Edge<D> {
                 || !edits.passes_non_json && !message.headers.contains_key(IF_NONE_MATCH);
         }
         let gzip_ok = message.headers.contains_key(ACCEPT_ENCODING);
+        let buffers = exchange.shares.buffers();
         let record = exchange.record;
         let exchange = Exchange { record: &mut *record, ..exchange };
         let response = self.forward(ctx, forward, message, allowed, exchange).await?;
@@ -91,7 +93,7 @@ impl<D: Decide> Edge<D> {
             describe_edited(response.headers_mut(), is_gzip && gzip_ok);
             return Ok(response);
         }
-        let changed = self.transform_response(response, edits, gzip_ok, &vars).await;
+        let changed = transform_response(response, edits, gzip_ok, &vars, &buffers).await;
         changed.map_err(|error| {
             let sample = record.sample.iter_mut().filter(|_| error.is_upstream_fault());
             sample.for_each(|sample| sample.fail());
@@ -130,12 +132,18 @@ impl<D: Decide> Edge<D> {
         if buffered.bytes.is_empty() && !fills_empty {
             return Ok(());
         }
-        let mut buffered = decompress(buffered, encoding, edits.bytes_max)?;
-        let is_filled = fills_empty && buffered.bytes.is_empty();
-        if is_filled {
-            buffered = buffered.replace(b"{}".to_vec())?;
-        }
-        let changed = edits.apply(buffered, vars).map_err(TransformError::to_request_error)?;
+        let rendered = edits.render(vars);
+        let bytes_max = edits.bytes_max;
+        let edit = move |sent| {
+            let mut plain = decompress(sent, encoding, bytes_max)?;
+            let is_filled = fills_empty && plain.bytes.is_empty();
+            if is_filled {
+                plain = plain.replace(b"{}".to_vec())?;
+            }
+            Ok((rendered.apply(plain)?, is_filled))
+        };
+        let edited = buffered.process(encoding, edit).await;
+        let (changed, is_filled) = edited.map_err(TransformError::to_request_error)?;
         strip_body_headers(&mut message.headers);
         // With `on_non_json: pass`, a body without a type need not be JSON.
         if is_filled || !edits.passes_non_json || message.headers.contains_key(CONTENT_TYPE) {
@@ -162,7 +170,7 @@ impl<D: Decide> Edge<D> {
         let max = forward.body_bytes_max;
         let mut body = self.read_request(message.edited.take(), exchange, max).await?;
         if !body.bytes.is_empty() {
-            reader.read(&mut body, max, &mut message.headers, &meter)?;
+            reader.read(&mut body, max, &mut message.headers, &meter).await?;
             message.edited = Some(Upload::from_bytes(body.into()));
         }
         Ok(())
@@ -180,7 +188,7 @@ impl<D: Decide> Edge<D> {
             (None, Some(body)) => body.size_hint().exact().filter(is_short),
             (None, None) => None,
         };
-        length.is_some_and(|length| self.buffers.reserve(length as usize).is_ok())
+        length.is_some_and(|length| exchange.shares.buffers().has_room(length as usize))
     }
 
     /// Reads the whole request body, up to the given size. `read` is the body, if limits have
@@ -191,52 +199,17 @@ impl<D: Decide> Edge<D> {
         exchange: &mut Exchange<'_, D::Snapshot>,
         max: u64,
     ) -> Result<BufferedBody, EdgeError> {
-        let Some(read) = read else { return self.read_upload(&self.buffers, exchange, max).await };
-        read_whole(&self.buffers, &read, max).await
-    }
-
-    /// Reads the whole request body from the client into `buffers`.
-    pub(crate) async fn read_upload(
-        &self,
-        buffers: &BufferBudget,
-        exchange: &mut Exchange<'_, D::Snapshot>,
-        max: u64,
-    ) -> Result<BufferedBody, EdgeError> {
-        let body_timeout = exchange.conn.body_timeout;
-        let upload =
-            exchange.unread.take().map(|body| Upload::new(body, max, &self.clock, body_timeout));
-        let upload = &*exchange.upload.insert(upload.unwrap_or_else(Upload::empty));
-        read_whole(buffers, upload, max).await
-    }
-
-    async fn transform_response(
-        &self,
-        response: Response<ResponseBody>,
-        edits: &BodyEdits,
-        gzip_ok: bool,
-        vars: &TemplateVars<'_>,
-    ) -> Result<Response<ResponseBody>, TransformError> {
-        let (mut head, mut body) = response.into_parts();
-        if http_body::Body::is_end_stream(&body) {
-            return Ok(Response::from_parts(head, body));
+        let buffers = exchange.shares.buffers();
+        if let Some(read) = read {
+            return read_whole(&buffers, &read, max).await;
         }
-        if !is_json(&head.headers) {
-            return Err(TransformError::Json);
-        }
-        let encoding = Encoding::from_headers(&head.headers)?;
-        let read = self.buffers.read(&mut body, edits.bytes_max, READ_TIMEOUT).await;
-        if read.as_ref().is_err_and(|error| *error == BufferError::Timeout) {
-            body.time_out();
-        }
-        let buffered = read?;
-        if buffered.bytes.is_empty() {
-            return Ok(ResponseBody::local(Response::from_parts(head, Bytes::new())));
-        }
-        let changed = edits.apply(decompress(buffered, encoding, edits.bytes_max)?, vars)?;
-        let is_gzip = encoding == Encoding::Gzip && gzip_ok;
-        let changed = if is_gzip { gzip(changed)? } else { changed };
-        describe_edited(&mut head.headers, is_gzip);
-        Ok(ResponseBody::local(Response::from_parts(head, changed.into())))
+        let upload = match exchange.unread.take() {
+            Some(body) => {
+                Upload::new(body, max, &self.clock, exchange.conn.body_timeout, exchange.shares)
+            }
+            None => Upload::empty(),
+        };
+        read_whole(&buffers, exchange.upload.insert(upload), max).await
     }
 
     /// Runs a route that has its own error format.
@@ -249,7 +222,8 @@ impl<D: Decide> Edge<D> {
     ) -> Result<Response<ResponseBody>, EdgeError> {
         let is_grpc = is_grpc(&message.headers);
         let (active, record) = (exchange.active, exchange.record);
-        let exchange = Exchange { record: &mut *record, ..exchange };
+        let shares = exchange.shares;
+        let exchange = Exchange { record: &mut *record, shares: &mut *shares, ..exchange };
         let result = self.run_route(ctx, message, exchange).await;
         // gRPC clients read no body, and framing errors have their own response.
         if is_grpc || active.is_some_and(|it| it.refused().is_some()) {
@@ -262,7 +236,7 @@ impl<D: Decide> Edge<D> {
         }
         let (mut head, mut body) = response.into_parts();
         let encoding = Encoding::from_headers(&head.headers);
-        let read = self.buffers.read(&mut body, BODY_MAX, BODY_TIMEOUT).await;
+        let read = shares.buffers().read(&mut body, BODY_MAX, BODY_TIMEOUT).await;
         let read = read.and_then(|buffered| decompress(buffered, encoding?, BODY_MAX));
         let retry_after = head.headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok());
         let error = error_vars(status, read.as_ref().map_or(b"", |it| &it.bytes), retry_after);
@@ -274,6 +248,41 @@ impl<D: Decide> Edge<D> {
         }
         Ok(ResponseBody::local(Response::from_parts(head, text.into())))
     }
+}
+
+async fn transform_response(
+    response: Response<ResponseBody>,
+    edits: &BodyEdits,
+    gzip_ok: bool,
+    vars: &TemplateVars<'_>,
+    buffers: &BufferBudget,
+) -> Result<Response<ResponseBody>, TransformError> {
+    let (mut head, mut body) = response.into_parts();
+    if http_body::Body::is_end_stream(&body) {
+        return Ok(Response::from_parts(head, body));
+    }
+    if !is_json(&head.headers) {
+        return Err(TransformError::Json);
+    }
+    let encoding = Encoding::from_headers(&head.headers)?;
+    let bytes_max = edits.bytes_max;
+    let read = buffers.read(&mut body, bytes_max, READ_TIMEOUT).await;
+    if read.as_ref().is_err_and(|error| *error == BufferError::Timeout) {
+        body.time_out();
+    }
+    let buffered = read?;
+    if buffered.bytes.is_empty() {
+        return Ok(ResponseBody::local(Response::from_parts(head, Bytes::new())));
+    }
+    let rendered = edits.render(vars);
+    let is_gzip = encoding == Encoding::Gzip && gzip_ok;
+    let edit = move |sent| -> Result<BufferedBody, TransformError> {
+        let changed = rendered.apply(decompress(sent, encoding, bytes_max)?)?;
+        Ok(if is_gzip { gzip(changed)? } else { changed })
+    };
+    let changed = buffered.process(encoding, edit).await?;
+    describe_edited(&mut head.headers, is_gzip);
+    Ok(ResponseBody::local(Response::from_parts(head, changed.into())))
 }
 
 /// Reads a request's body; a failure of the client's takes precedence.

@@ -16,6 +16,7 @@ use crate::failure::EdgeError;
 use crate::framing::ActiveRequest;
 use crate::headers::hop_by_hop;
 use crate::meter::Meter;
+use crate::request_shares::RequestShares;
 use crate::response::ResponseBody;
 use crate::route_table::Forward;
 use crate::routing::RoutedRequest;
@@ -36,6 +37,7 @@ pub(crate) struct PendingUpgrade<'a> {
     pub(crate) body: Upload,
     pub(crate) active: &'a ActiveRequest,
     pub(crate) meter: &'a Option<Rc<Meter>>,
+    pub(crate) shares: &'a mut RequestShares,
 }
 
 impl<D: Decide> Edge<D> {
@@ -78,14 +80,16 @@ impl<D: Decide> Edge<D> {
         upgrade: PendingUpgrade<'_>,
         attempts: &mut AttemptLog,
     ) -> Result<Response<ResponseBody>, UpstreamError> {
-        let PendingUpgrade { conn, request, body, active, meter } = upgrade;
+        let PendingUpgrade { conn, request, body, active, meter, shares } = upgrade;
         let UpgradeRequest { client, protocol } = *request;
         let mut response = match self.upstreams.upgrade(call, head, &body, attempts).await? {
             UpgradeResponse::Declined(response) => ResponseBody::relayed(response),
             UpgradeResponse::Accepted(response, upstream) => {
                 active.open_tunnel();
                 let is_websocket = protocol == WEBSOCKET;
-                let tunnel = Tunnel { client, upstream, meter: meter.clone(), is_websocket };
+                let connections = shares.take_connections();
+                let meter = meter.clone();
+                let tunnel = Tunnel { client, upstream, meter, connections, is_websocket };
                 conn.tunnel.replace(Some(Box::new(tunnel)));
                 ResponseBody::local(response.map(|()| Bytes::new()))
             }

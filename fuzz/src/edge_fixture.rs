@@ -121,7 +121,13 @@ fn edge_for(upstream: SocketAddr) -> Edge<AllowAll> {
     let routes = Routes::new(vec![(Match { path, ..Match::default() }, route)]);
     let table = RouteTable { routes: routes.expect("a route"), ..RouteTable::default() };
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
-    Edge::new(AllowAll(Arc::new(table)), [7; 16], clock, Rc::new(()))
+    Edge::new(
+        AllowAll(Arc::new(table)),
+        tollgate_edge::EdgePools::default(),
+        [7; 16],
+        clock,
+        Rc::new(()),
+    )
 }
 
 /// Sends `bytes` over a new connection, and gives what comes back.

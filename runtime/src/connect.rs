@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -121,6 +122,17 @@ pub async fn to_name(
 /// Returns the first connection that one of `addresses` accepts.
 pub async fn to_addresses(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     dns::race(addresses, TcpStream::connect).await.and_then(configure)
+}
+
+/// Whether connecting has failed for want of this machine's descriptors, memory or ports, which says
+/// nothing about the server.
+pub fn is_own_shortage(error: &io::Error, is_ipv4: bool) -> bool {
+    match Errno::from_io_error(error) {
+        Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => true,
+        // A machine without an IPv6 address reports the same.
+        Some(Errno::ADDRNOTAVAIL) => is_ipv4,
+        _ => false,
+    }
 }
 
 /// Performs the TLS handshake with a server whose certificate must have `server_name`.

@@ -1,9 +1,9 @@
 //! Tracks a listener's connections by client address, and picks one to evict when it is full.
 //!
-//! Below capacity, any client may open any number, as a proxy needs to. At capacity, a new
-//! connection replaces an idle one of an address that has more than its own. So one address cannot
-//! lock others out, and a proxy's active connections stay. A request only marks its connection; the
-//! lock is taken on open and close.
+//! An address may open connections within [its share](tollgate_core::share), which is nearly all of
+//! them if it is alone, as a proxy is. Beyond that, a new connection replaces an idle one of an
+//! address that has more than its own. So one address cannot lock others out, and a proxy's active
+//! connections stay. A request only marks its connection; the lock is taken on open and close.
 
 mod handle;
 
@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
+use tollgate_core::share::has_room;
 
 pub use self::handle::{Connection, RequestGuard};
 use crate::events::{self, log};
@@ -143,7 +144,8 @@ impl Connections {
     pub(crate) fn admit(self: &Arc<Self>, listener: usize, peer: Peer) -> Option<Connection> {
         let origin = Origin::from_peer(peer);
         let mut table = self.table();
-        if !self.has_capacity(listener) && !self.evict(&mut table, listener, origin) {
+        let has_room = has_room(self.max, self.counted(listener) + 1, table.count(origin) + 1);
+        if !has_room && !self.evict(&mut table, listener, origin) {
             return None;
         }
         table.next += 1;
@@ -192,13 +194,14 @@ impl Connections {
         }
     }
 
-    /// Whether another connection fits. Other listeners count as at least their reservation.
-    fn has_capacity(&self, listener: usize) -> bool {
+    /// The connections that count against one of `listener`. Other listeners count as at least their
+    /// reservation.
+    fn counted(&self, listener: usize) -> usize {
         let counted = (0..self.open.len()).map(|other| {
             let open = self.open(other);
             if other == listener { open } else { open.max(self.reserved()) }
         });
-        counted.sum::<usize>() < self.max
+        counted.sum()
     }
 
     fn reserved(&self) -> usize {
@@ -242,7 +245,7 @@ impl Connections {
             let advice = "listener is full; closing a connection from the busiest IP address";
             log!(events::CONNECTION_EVICTED, number, from = %origin, "{advice}");
         }
-        self.has_capacity(listener)
+        self.counted(listener) < self.max
     }
 
     /// Removes a closed connection.

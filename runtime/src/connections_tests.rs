@@ -106,12 +106,32 @@ fn subscriber_addresses_share_one_origin() {
     }
 }
 
+#[test]
+fn busy_address_leaves_room_for_others() {
+    for is_behind_proxy in [false, true] {
+        let all = Connections::new(1, 80, EvictionPolicy::Idle);
+        let open = |address| match is_behind_proxy {
+            true => all.admit(0, peer("192.0.2.1")).filter(|conn| {
+                let is_within = conn.set_peer(peer(address));
+                if !is_within {
+                    conn.release();
+                }
+                is_within
+            }),
+            false => all.admit(0, peer(address)),
+        };
+        let greedy: Vec<_> = std::iter::from_fn(|| open("198.51.100.1")).collect();
+        let other: Vec<_> = std::iter::from_fn(|| open("198.51.100.2")).collect();
+        assert_eq!([greedy.len(), other.len()], [70, 7]);
+    }
+}
+
 /// With the PROXY protocol, clients are counted instead of the proxy.
 #[test]
 fn clients_behind_a_proxy_count_separately() {
     let (all, conns) = full(4, EvictionPolicy::Idle);
-    conns[..3].iter().for_each(|one| one.set_peer(peer("198.51.100.1")));
-    conns[3].set_peer(peer("198.51.100.2"));
+    assert!(conns[..3].iter().all(|one| one.set_peer(peer("198.51.100.1"))));
+    assert!(conns[3].set_peer(peer("198.51.100.2")));
     advance(&all, IDLE_MIN);
     assert!(all.admit(0, peer("192.0.2.1")).is_some());
     assert_eq!(evicted(&conns), [0]);
@@ -127,7 +147,8 @@ fn listener_keeps_its_reserved_connections() {
     let reserved = 16 / (RESERVED_DIVISOR * 2);
     let others: Vec<_> = (0..reserved).map(|_| all.admit(1, peer("192.0.2.1")).unwrap()).collect();
     let own: Vec<_> = std::iter::from_fn(|| all.admit(0, peer("192.0.2.1"))).collect();
-    assert_eq!(own.len(), 16 - reserved);
+    assert_eq!(own.len(), 16 - reserved - 2, "the address has its share");
+    let _rest = ["192.0.2.3", "192.0.2.4"].map(|address| all.admit(0, peer(address)).unwrap());
     advance(&all, IDLE_MIN);
     assert!(all.admit(0, peer("192.0.2.2")).is_some());
     assert_eq!((evicted(&others), evicted(&own)), (vec![], vec![0]));
@@ -135,7 +156,9 @@ fn listener_keeps_its_reserved_connections() {
 
 #[test]
 fn concurrent_evictions_are_bounded() {
-    let (all, conns) = full(64, EvictionPolicy::Any);
+    let all = Connections::new(1, 64, EvictionPolicy::Any);
+    let peers = (0..64).map(|last| peer(&format!("198.51.100.{last}")));
+    let conns: Vec<_> = peers.filter_map(|peer| all.admit(0, peer)).collect();
     let newcomers = |from: u8| {
         let admitted = |last: &u8| all.admit(0, peer(&format!("192.0.2.{last}"))).is_some();
         (from..from + 20).filter(admitted).count()

@@ -1,6 +1,7 @@
 //! Process infrastructure without decision logic: the real clock, TCP and Unix listeners, name
 //! resolution, outbound connections, backoff, the open-file limit, one current-thread runtime per
-//! core, cross-core wake-ups, time slicing, drain, reports to systemd, and system differences.
+//! core, cross-core wake-ups, time slicing, callers' shares, drain, reports to systemd, and system
+//! differences.
 
 pub mod backoff;
 pub mod boxed;
@@ -18,10 +19,13 @@ pub mod host;
 pub mod io_timeout;
 pub mod listen;
 pub mod log_throttle;
+pub mod long_work;
+pub mod memory;
 pub mod os;
 mod owner;
 pub mod poll_timer;
 pub mod private_fs;
+pub mod share;
 pub mod stream;
 pub mod systemd;
 pub mod time_slice;

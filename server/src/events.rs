@@ -47,10 +47,10 @@ tollgate_runtime::declare_events! {
         /// The limit of open files reduces the listeners' connection limits. The level is `warn`
         /// if the main listener gets fewer than 100 connections. Action: For more connections,
         /// raise `ulimit -Hn`, or `LimitNOFILE` under systemd.
-        pub(crate) FILES_SCARCE = WARN | INFO "files_scarce" [files, decide, http, admin, edge],
-        /// The limit of open files was divided among the listeners. The fields are their connection
-        /// limits.
-        pub(crate) FILES_SHARED = INFO "files_shared" [files, decide, http, admin, edge],
+        pub(crate) FILES_SCARCE = WARN | INFO "files_scarce" [files, decide, http, admin, edge, upstream],
+        /// The limit of open files was divided among the listeners and the edge's upstreams. The
+        /// fields are their connection limits.
+        pub(crate) FILES_SHARED = INFO "files_shared" [files, decide, http, admin, edge, upstream],
         /// The new configuration omits addresses of the running edge, which close when that edge
         /// exits. Action: If clients use them, add them to `listeners.edge.additional_addresses`.
         pub(crate) HOT_RESTART_ADDRESSES_DROPPED = WARN "hot_restart_addresses_dropped" [addresses],

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use quick_cache::sync::Cache;
 use tollgate_core::path::{PathOptions, normalize};
 use tollgate_core::time::Wall;
+use tollgate_runtime::share::CallerId;
 
 use super::opaque_token::{is_imported_key, verifies_locally, with_proof};
 use super::provider::{AuthnAttempt, Peers, deduplicate, find};
@@ -36,7 +37,7 @@ pub struct HttpProvider {
     pub(super) introspector: Arc<Introspector>,
     revocations: Arc<dyn Revocations>,
     /// A question about one of these is not part of a flood, even if its path is new.
-    accepted: Cache<Digest, ()>,
+    accepted: Cache<Digest, Option<CallerId>>,
 }
 
 /// On whose behalf a service is asked.
@@ -178,10 +179,10 @@ impl HttpProvider {
             (Ok(outcome), _) => outcome,
             (Err(miss), Subject::Credential(credential, _)) => {
                 let digest = introspector.digest(credential);
-                let miss = miss.trusted_if(self.accepted.get(&digest).is_some());
+                let miss = self.accepted.get(&digest).map_or(miss, |caller| miss.trusted(caller));
                 let outcome = introspector.introspect(text, miss, request.source, now).await;
                 match &outcome {
-                    Ok(Ok(_)) => self.accepted.insert(digest, ()),
+                    Ok(Ok(token)) => self.accepted.insert(digest, token.identity.caller_id()),
                     Ok(Err(error)) if Denial::from(error.clone()).status() != 403 => {
                         self.accepted.remove(&digest);
                     }
@@ -189,8 +190,11 @@ impl HttpProvider {
                 }
                 outcome
             }
-            (Err(miss), _) => {
-                let miss = miss.trusted_if(matches!(subject, Subject::Caller(_)));
+            (Err(miss), Subject::Caller(identity)) => {
+                let miss = miss.trusted(identity.caller_id());
+                introspector.introspect(text, miss, request.source, now).await
+            }
+            (Err(miss), Subject::Nobody) => {
                 introspector.introspect(text, miss, request.source, now).await
             }
         };

@@ -7,6 +7,7 @@
 //! credentials     those that the route requires (400, 401, 503)
 //! client record   not suspended, and open to this provider (403)
 //! scopes, policy  whether this identity is authorized (403)
+//! screening       ends here, after the policies that read no body
 //! lookalikes      the same for each route that an upstream may take the request for
 //! ```
 
@@ -22,6 +23,7 @@ mod lookalikes;
 mod mounts;
 mod opaque_token;
 mod own_keys;
+mod policies;
 mod provider;
 #[cfg(test)]
 mod provider_tests;
@@ -49,6 +51,7 @@ pub use self::guards::EdgeGuards;
 pub use self::http_provider::HttpProvider;
 pub use self::mounts::OTHER_PATH_KEY;
 use self::own_keys::KeyPlaces;
+use self::policies::evaluate_policy;
 use self::provider::{AuthnAttempt, Peers, carriers_to_strip, deduplicate};
 pub use self::provider::{Provider, ProviderKind};
 pub use self::reconfirm::KEPT_HEADERS_KEY;
@@ -204,18 +207,13 @@ impl Authorizer {
             now,
         };
         let evaluate = |policy: &Arc<Policy>| evaluate_policy(policy, &context, &readings);
-        verdict.shadow = rule.shadow.as_ref().map(evaluate);
-        for policy in &rule.allow {
-            let presumed = assumed.and_then(|it| it.presumed_result(policy, &context));
-            match presumed.unwrap_or_else(|| evaluate(policy)) {
-                PolicyResult::Allow => {}
-                PolicyResult::Deny => return Err(rule.forbid(&identity, reasons::POLICY)),
-                PolicyResult::Error(reason) => {
-                    policy.check_request(request).map_err(|denial| *denial)?;
-                    return Err(rule.forbid(&identity, reason));
-                }
-            }
+        if request.is_screening() {
+            let policies = rule.allow.iter().filter(|it| it.body_keys().next().is_none());
+            rule.check_policies(policies, &context, &readings, assumed)?;
+            return Err(Denial::new(reasons::SCREENED));
         }
+        verdict.shadow = rule.shadow.as_ref().map(evaluate);
+        rule.check_policies(rule.allow.iter(), &context, &readings, assumed)?;
         let first = rule.first.iter().find(|(_, policy)| evaluate(policy).is_allowed());
         verdict.limits = Cow::Borrowed(&rule.limits);
         self.strip_own_keys(newer, rule, request, &mut stripped);
@@ -373,15 +371,4 @@ impl Authorizer {
 
 fn deny_ambiguous(ambiguous: PathError) -> Denial {
     Denial::new(ambiguous.error_code())
-}
-
-/// Evaluates a policy for every way an upstream may interpret the path.
-fn evaluate_policy(
-    policy: &Policy,
-    context: &PolicyContext<'_>,
-    readings: &[String],
-) -> PolicyResult {
-    let paths = std::iter::once(context.path).chain(readings.iter().map(String::as_str));
-    let mut outcome = paths.map(|path| policy.evaluate(&PolicyContext { path, ..*context }));
-    outcome.find(|result| !result.is_allowed()).unwrap_or(PolicyResult::Allow)
 }

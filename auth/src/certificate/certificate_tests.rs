@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use rcgen::{CertificateParams, KeyPair, SanType};
 
 use super::*;
+use crate::ParsedOnce;
 
 pub(super) fn certificates(source: CertificateSource, trusted: &[&str]) -> Certificates {
     let trusted = trusted.iter().map(|name| (*name).to_owned()).collect();
@@ -30,6 +31,7 @@ pub(super) fn request<'a>(
         certificate: None,
         context: Vec::new(),
         normalized: None,
+        parameters: ParsedOnce::default(),
     }
 }
 

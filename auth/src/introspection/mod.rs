@@ -7,7 +7,8 @@
 //! throttle   or else a new call, unless inactive tokens have spent the budget
 //! ```
 //!
-//! Calls run on a runtime of their own, so a request that is cancelled fails no other.
+//! Calls run on a runtime of their own, so a request that is cancelled fails no other. Each caller has
+//! a share of those that run and of those that wait.
 
 mod call_log;
 mod endpoint;
@@ -34,11 +35,12 @@ use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tollgate_core::share;
 use tollgate_core::time::Wall;
 use tollgate_http::HttpFetcher;
+use tollgate_runtime::share::{CallerId, Pool, Turns};
 
 use self::call_log::{CallError, CallLog};
 use self::endpoint::Endpoint;
@@ -130,7 +132,9 @@ pub struct Introspector {
     active: Cache<Digest, (Instant, Arc<ActiveToken>), Weight>,
     refused: Cache<Digest, (Instant, CredentialError)>,
     pending: Mutex<HashMap<Digest, Shared<BoxFuture<'static, Outcome>>>>,
-    calls: Semaphore,
+    /// The places in `pending`.
+    places: Pool,
+    calls: Turns,
     throttle: Throttle,
     rechecks: Rechecks,
     runtime: Handle,
@@ -149,11 +153,19 @@ pub(crate) struct Miss {
     was_active: bool,
     /// Whether the question is new, but its caller is known. That is no flood either.
     is_trusted: bool,
+    /// The client or user that an earlier answer has named.
+    caller: Option<CallerId>,
 }
 
 impl Miss {
-    pub(crate) const fn trusted_if(self, is_trusted: bool) -> Self {
-        Self { is_trusted, ..self }
+    /// The same for a caller that was accepted before, and that may have a name.
+    pub(crate) fn trusted(self, caller: Option<CallerId>) -> Self {
+        Self { is_trusted: true, caller: caller.or(self.caller), ..self }
+    }
+
+    /// Whose share the call uses.
+    fn caller_id(&self, source: Option<IpAddr>) -> CallerId {
+        self.caller.unwrap_or_else(|| CallerId::from_address(source))
     }
 
     const fn is_throttled(&self) -> bool {
@@ -196,7 +208,8 @@ impl Introspector {
             active: Cache::with_weighter(tokens, ACTIVE_BYTES_MAX, Weight),
             refused: Cache::new(REFUSED_MAX),
             pending: Mutex::default(),
-            calls: Semaphore::new(settings.calls_max),
+            places: Pool::new(PENDING_MAX),
+            calls: Turns::new(settings.calls_max, share::largest(settings.calls_max)),
             throttle: Throttle::new(settings.inactive_interval),
             rechecks: Rechecks::new(&settings),
             settings,
@@ -242,7 +255,10 @@ impl Introspector {
             Some((until, token)) if instant < until && !token.has_expired(now) => Ok(Ok(Ok(token))),
             _ => match self.refused.get(&digest) {
                 Some((until, error)) if instant < until => Ok(Ok(Err(error))),
-                _ => Err(Miss { digest, was_active: active.is_some(), is_trusted: false }),
+                _ => {
+                    let caller = active.as_ref().and_then(|(_, token)| token.identity.caller_id());
+                    Err(Miss { digest, was_active: active.is_some(), is_trusted: false, caller })
+                }
             },
         }
     }
@@ -263,10 +279,16 @@ impl Introspector {
                 (None, Ok(outcome)) => return outcome,
                 (None, Err(_)) => {
                     self.admit(&miss, source)?;
-                    if pending.len() >= PENDING_MAX && !miss.was_active {
+                    let place = self.places.take(miss.caller_id(source), 1);
+                    // The cache bounds the number of tokens that were active.
+                    if place.is_err() && !miss.was_active {
                         return Err(Unavailable(reasons::INTROSPECTION_THROTTLED));
                     }
-                    let task = Arc::clone(self).run(text.into(), miss, source);
+                    let run = Arc::clone(self).run(text.into(), miss, source);
+                    let task = async move {
+                        let _place = place;
+                        run.await
+                    };
                     let task = TaskTracker::new().spawn_on(task, &self.runtime);
                     let call = task.map(|ended| ended.unwrap_or(Err(FAILED))).boxed().shared();
                     pending.insert(miss.digest, call.clone());
@@ -309,7 +331,7 @@ impl Introspector {
 
     /// Makes one call, and caches its result.
     async fn call(&self, text: &str, miss: &Miss, source: Option<IpAddr>) -> Outcome {
-        let _permit = self.calls.acquire().await;
+        let _turn = self.calls.wait(miss.caller_id(source)).await;
         // The calls before it may have spent the budget.
         self.admit(miss, source)?;
         // A revocation during the call may not show in its result.

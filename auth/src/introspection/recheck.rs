@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
+use tollgate_core::share;
 use tollgate_core::time::Wall;
 use tollgate_runtime::log_throttle::LogThrottle;
+use tollgate_runtime::share::{CallerId, Pool, Turns};
 
 use super::throttle::Throttle;
 use super::{Digest, Introspector, Miss, Settings, TOKEN_BYTES_MAX};
@@ -46,8 +47,8 @@ const CALL_BYTES: usize = 1 << 10;
 /// The rechecks of one provider.
 pub(super) struct Rechecks {
     states: Cache<Digest, State>,
-    queue_bytes: Arc<Semaphore>,
-    calls: Semaphore,
+    queue_bytes: Pool,
+    calls: Turns,
     /// Bounds the calls for made-up proofs. It is not that of new requests, or a client could keep
     /// its stream by sending made-up tokens.
     throttle: Throttle,
@@ -65,10 +66,11 @@ enum State {
 impl Rechecks {
     /// Rechecks take at most half of the provider's `calls_max`.
     pub(super) fn new(settings: &Settings) -> Self {
+        let calls_max = (settings.calls_max / 2).max(1);
         Self {
             states: Cache::new(TOKENS_MAX),
-            queue_bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)),
-            calls: Semaphore::new((settings.calls_max / 2).max(1)),
+            queue_bytes: Pool::new(QUEUE_BYTES_MAX),
+            calls: Turns::new(calls_max, share::largest(calls_max)),
             throttle: Throttle::new(settings.inactive_interval),
             late_calls: Mutex::default(),
         }
@@ -93,7 +95,8 @@ impl Introspector {
         let has_expired = left == Some(Duration::ZERO);
         let is_expiring = left.is_some_and(|left| left < LAST_CALLS);
         let interval = if is_expiring { LAST_CALLS_INTERVAL } else { self.interval() };
-        let cached_at = self.active.peek(&digest).map(|(until, _)| until - self.settings.cache);
+        let cached = self.active.peek(&digest);
+        let cached_at = cached.as_ref().map(|(until, _)| *until - self.settings.cache);
         let asked_at = match self.rechecks.states.get(&digest) {
             Some(State::RevokedUntil(until))
                 if (instant < until || has_expired) && cached_at.is_none() =>
@@ -109,8 +112,9 @@ impl Introspector {
         if !is_due || has_expired || text.len() > TOKEN_BYTES_MAX {
             return false;
         }
-        let bytes = u32::try_from(text.len() + CALL_BYTES).unwrap_or(u32::MAX);
-        let Ok(permit) = Arc::clone(&self.rechecks.queue_bytes).try_acquire_many_owned(bytes)
+        let caller = cached.and_then(|(_, token)| token.identity.caller_id());
+        let Ok(permit) =
+            self.rechecks.queue_bytes.take(caller.unwrap_or_default(), text.len() + CALL_BYTES)
         else {
             self.report_late_call();
             return false;
@@ -118,7 +122,7 @@ impl Introspector {
         self.rechecks.states.insert(digest, State::Asking);
         let expiry = left.map(|left| instant + left);
         let is_known = asked_at.is_some() || is_refused;
-        let call = Arc::clone(self).ask_again(text.into(), digest, expiry, is_known);
+        let call = Arc::clone(self).ask_again(text.into(), digest, caller, expiry, is_known);
         let task = async move {
             let _permit = permit;
             call.await
@@ -131,11 +135,12 @@ impl Introspector {
         self: Arc<Self>,
         text: Box<str>,
         digest: Digest,
+        caller: Option<CallerId>,
         expiry: Option<Instant>,
         is_known: bool,
     ) -> bool {
         let queued = clock::now();
-        let _permit = self.rechecks.calls.acquire().await;
+        let _turn = self.rechecks.calls.wait(caller.unwrap_or_default()).await;
         let started = clock::now();
         if started - queued > self.interval() {
             self.report_late_call();
@@ -144,7 +149,7 @@ impl Introspector {
             self.rechecks.states.remove(&digest);
             return false;
         }
-        let miss = Miss { digest, was_active: true, is_trusted: true };
+        let miss = Miss { digest, was_active: true, is_trusted: true, caller };
         let outcome = Box::pin(self.call_with_timeout(&text, &miss, None)).await;
         let is_revoked = matches!(&outcome, Ok(Err(error)) if error.is_inactive())
             && expiry.is_none_or(|expiry| clock::now() < expiry);

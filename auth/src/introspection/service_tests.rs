@@ -188,7 +188,10 @@ fn introspector() -> (Arc<Introspector>, Arc<AtomicU32>) {
 async fn ask(it: &Arc<Introspector>, text: &str, is_trusted: bool) -> Outcome {
     match it.cached(text, Wall::default()) {
         Ok(outcome) => outcome,
-        Err(miss) => it.introspect(text, miss.trusted_if(is_trusted), None, Wall::default()).await,
+        Err(miss) => {
+            let miss = if is_trusted { miss.trusted(None) } else { miss };
+            it.introspect(text, miss, None, Wall::default()).await
+        }
     }
 }
 

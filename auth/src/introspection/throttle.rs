@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::time::Instant;
+use tollgate_runtime::stream::subscriber_prefix;
 
 /// The budget holds the calls of this long.
 const BURST: Duration = Duration::from_secs(1);
@@ -33,7 +34,8 @@ impl Throttle {
     /// Whether an unknown token from this address may cause a call.
     pub(super) fn admits(&self, source: Option<IpAddr>, now: Instant) -> bool {
         let spent = self.spent_until.lock().map_or(Duration::ZERO, |until| until - now);
-        let is_suspect = || self.suspects.get(&network(source)).is_some_and(|until| now < until);
+        let is_suspect =
+            || self.suspects.get(&source.map(subscriber_prefix)).is_some_and(|until| now < until);
         let burst = BURST.max(self.interval);
         spent < burst || spent < burst * 2 && !is_suspect()
     }
@@ -42,18 +44,11 @@ impl Throttle {
     pub(super) fn charge(&self, source: Option<IpAddr>, now: Instant) {
         let mut until = self.spent_until.lock();
         let next = until.unwrap_or(now).max(now) + self.interval;
-        let is_suspect = self.suspects.get(&network(source)).is_some_and(|until| now < until);
+        let is_suspect =
+            self.suspects.get(&source.map(subscriber_prefix)).is_some_and(|until| now < until);
         // The calls that were in flight when the budget ran out must not spend the reserve.
         let most = now + BURST.max(self.interval) * 3 / 2;
         *until = Some(if is_suspect { next.min(most.max(until.unwrap_or(now))) } else { next });
-        self.suspects.insert(network(source), now + SUSPECT_TIME);
+        self.suspects.insert(source.map(subscriber_prefix), now + SUSPECT_TIME);
     }
-}
-
-/// One client owns a whole IPv6 /64.
-fn network(source: Option<IpAddr>) -> Option<IpAddr> {
-    source.map(|address| match address.to_canonical() {
-        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
-        address => address,
-    })
 }

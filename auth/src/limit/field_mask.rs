@@ -1,6 +1,6 @@
 //! Finds a request that asks one of Google's APIs to leave out the usage ("System parameters").
 
-use tollgate_core::query;
+use tollgate_core::query::Syntax;
 use tollgate_core::response::UsageFormat;
 
 use super::{ResponseCost, UsageSource};
@@ -14,10 +14,9 @@ pub(super) fn masks_usage(cost: &ResponseCost, request: &AuthRequest<'_>) -> boo
         _ => return false,
     };
     let omits = |mask: &str| !mask.split(',').any(|field| names.contains(&field.trim()));
-    let parameters = request.target.split_once('?').map_or("", |(_, rest)| rest);
     request.headers.all("x-goog-fieldmask").any(|mask| omits(&String::from_utf8_lossy(mask)))
         || ["fields", "$fields"]
             .iter()
-            .flat_map(|name| query::values_read_as(parameters, name))
-            .any(|mask| omits(&mask))
+            .flat_map(|name| request.parameters().values_read_as(name, Syntax::Lenient))
+            .any(omits)
 }

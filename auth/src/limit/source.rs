@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tollgate_core::mcp;
 use tollgate_core::path::{PathOptions, normalize};
-use tollgate_core::query::values_read_as;
+use tollgate_core::query::Syntax;
 use tollgate_core::request_body::{BODY_KEY, FORM_KEY};
 use tollgate_core::route::{Match, PathPattern};
 
@@ -118,10 +118,14 @@ impl ValueSource {
     /// The request's value, as a counter's label has it.
     pub(super) fn value<'a>(&'a self, input: &LimitInput<'a>) -> Result<Cow<'a, str>, ValueFault> {
         let request = input.request;
+        let in_query =
+            |name| request.parameters().values_read_as(name, Syntax::Lenient).map(Cow::Borrowed);
         let value = match &self.location {
             Location::Header(name) => self.header(request, name)?,
-            Location::Query(name) => self.agreed(values_read_as(request.query(), name))?,
-            Location::Cookie(name) => self.agreed(cookies::read_as(&request.headers, name))?,
+            Location::Query(name) => self.agreed(in_query(name))?,
+            Location::Cookie(name) => {
+                self.agreed(cookies::read_as(&request.headers, name).map(Cow::Borrowed))?
+            }
             Location::Path => {
                 let path = input.path().ok_or(ValueFault::Invalid)?;
                 self.whole_path(path.matched()).into()
@@ -142,8 +146,7 @@ impl ValueSource {
                 let all: Vec<String> = body::entry(request, key).map_err(ValueFault::Body)?;
                 // Rack, PHP and Go look for a form's field in the query too.
                 let field = key.strip_prefix(FORM_KEY).into_iter();
-                let in_query = field.flat_map(|name| values_read_as(request.query(), name));
-                self.agreed(all.into_iter().map(Cow::Owned).chain(in_query))?
+                self.agreed(all.into_iter().map(Cow::Owned).chain(field.flat_map(in_query)))?
             }
             Location::Expression(expression) => self.evaluate(expression, input)?,
         };

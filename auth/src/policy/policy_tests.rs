@@ -9,6 +9,7 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use super::error::ErrorKind;
 use super::variables::{RESPONSE_ROOTS, ROOTS};
 use super::*;
+use crate::ParsedOnce;
 use crate::reasons;
 use crate::{AuthRequest, Headers, Identity};
 
@@ -29,6 +30,7 @@ pub(super) fn request() -> AuthRequest<'static> {
         certificate: None,
         context: vec![("env", "prod")],
         normalized: None,
+        parameters: ParsedOnce::default(),
     }
 }
 

@@ -13,6 +13,7 @@ use tollgate_core::time::{NANOS_PER_SECOND, Wall};
 use super::error::{ErrorKind, PolicyError, excerpt};
 use super::variables::Table;
 use super::{EvalError, Policy, PolicyContext, response};
+use crate::ParsedOnce;
 use crate::{AuthRequest, Headers, Identity};
 
 /// The result for one sample.
@@ -147,6 +148,7 @@ impl<'p> SampleRequests<'p> {
             certificate: None,
             context: Vec::new(),
             normalized: None,
+            parameters: ParsedOnce::default(),
         }
     }
 

@@ -13,7 +13,7 @@ use tollgate_core::query::{Parameter, Syntax, decode, parameters};
 
 use super::binding::Selection;
 use super::cel_env::STEP_BYTES;
-use crate::{Claims, Headers};
+use crate::{AuthRequest, Claims, Headers};
 
 type Boxed<'a> = Box<dyn Val + 'a>;
 
@@ -57,13 +57,20 @@ pub(super) fn headers<'a>(headers: &Headers<'a>, selection: &Selection) -> Sized
 }
 
 /// Parameters of a target's query by name, each with all its values, decoded as forms are.
-pub(super) fn query<'a>(target: &'a str, selection: &Selection) -> SizedValue<'a> {
+pub(super) fn query<'a>(request: &'a AuthRequest<'_>, selection: &Selection) -> SizedValue<'a> {
     let mut lists = MultiMap::default();
-    let query = target.split_once('?').map_or("", |(_, query)| query);
-    for Parameter { name, value, .. } in parameters(query, Syntax::Strict) {
-        let name = decode(name);
-        if selection.has(&name) {
-            lists.add(name, decode(value));
+    match selection {
+        Selection::Named(names) => {
+            for name in names {
+                for value in request.parameters().values(name, Syntax::Strict) {
+                    lists.add(name.to_string().into(), value.into());
+                }
+            }
+        }
+        Selection::All => {
+            for Parameter { name, value, .. } in parameters(request.query(), Syntax::Strict) {
+                lists.add(decode(name), decode(value));
+            }
         }
     }
     lists.into_map()

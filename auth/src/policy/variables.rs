@@ -172,7 +172,7 @@ impl<'a> Variables<'a> {
         let selection = self.bound.selection(table);
         self.collection(self.tables.get(table as usize)?, || match table {
             Table::Headers => values::headers(&request.headers, selection),
-            Table::Query => values::query(request.target, selection),
+            Table::Query => values::query(request, selection),
             Table::Claims => values::claims(identity.claims.as_deref(), selection),
             Table::Labels => values::pairs(identity.all_labels(), selection),
             _ => values::pairs(request.context.iter().copied(), selection),

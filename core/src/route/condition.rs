@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::AnchoredRegex;
-use crate::query::{Syntax, decode, values, values_read_as};
+use super::sent::Sent;
+use crate::pairs::Pairs;
+use crate::query::{Syntax, decode};
 use crate::{cookie, mcp};
 
 /// Beside `Accept*`, the headers in which ordinary clients send commas.
@@ -17,9 +19,6 @@ const LIST_HEADERS: [&str; 7] = [
     "via",
     "x-forwarded-for",
 ];
-
-/// Express and PHP ignore the parameters after this many.
-const PARAMETERS_READ: usize = 1000;
 
 /// Headers of a request that is matched.
 pub trait HeaderLookup: fmt::Debug {
@@ -75,8 +74,8 @@ impl ValueMatch {
 }
 
 impl Condition {
-    pub(super) fn matches(&self, value: Option<Cow<'_, str>>) -> bool {
-        value.is_some_and(|value| self.value.matches(&value))
+    pub(super) fn matches(&self, value: Option<&str>) -> bool {
+        value.is_some_and(|value| self.value.matches(value))
     }
 
     /// Whether each value that meets `other` meets this condition.
@@ -89,7 +88,8 @@ impl Condition {
     }
 
     pub(super) fn matches_header(&self, headers: &dyn HeaderLookup) -> bool {
-        self.matches(headers.header_value(&self.name).and_then(|it| mcp::decode(&self.name, it)))
+        let value = headers.header_value(&self.name).and_then(|it| mcp::decode(&self.name, it));
+        self.matches(value.as_deref())
     }
 
     /// An upstream may read one line of a repeated header, or a name with `_` for `-`.
@@ -116,44 +116,46 @@ impl Condition {
         if is_possible { Fit::Sometimes } else { Fit::Never }
     }
 
-    pub(super) fn query_fit(&self, query: &str, folds_case: bool) -> Fit {
-        let is_read = query.matches('&').count() < PARAMETERS_READ;
-        match self.fit(parameter(query, &self.name), values_read_as(query, &self.name), folds_case)
-        {
-            Fit::Always if !is_read => Fit::Sometimes,
+    pub(super) fn query_fit(&self, sent: &Sent<'_>, folds_case: bool) -> Fit {
+        match self.fit(sent.parameter(&self.name), sent.query(), Cow::Borrowed, folds_case) {
+            Fit::Always if !sent.is_query_read() => Fit::Sometimes,
             fit => fit,
         }
     }
 
-    pub(super) fn cookie_fit(&self, line: &str, folds_case: bool) -> Fit {
-        let sent = cookie::values_read_as(line.as_bytes(), &self.name, Syntax::Lenient);
-        let values = sent.map(|value| match value {
-            Cow::Borrowed(value) if self.value.matches(value.trim()) => value.trim().into(),
-            Cow::Borrowed(value) => decode(value.trim().trim_matches('"')),
-            // Only invalid UTF-8 is copied.
-            copied => copied,
-        });
-        let first = |syntax| cookie::first(line, &self.name, syntax).map(Cow::Borrowed);
-        match self.fit(first(Syntax::Lenient), values, folds_case) {
+    pub(super) fn cookie_fit(&self, sent: &Sent<'_>, folds_case: bool) -> Fit {
+        let read = |value| match str::trim(value) {
+            value if self.value.matches(value) => Cow::Borrowed(value),
+            value => decode(value.trim_matches('"')),
+        };
+        match self.fit(sent.cookie(&self.name, Syntax::Lenient), sent.cookies(), read, folds_case) {
             // Most upstreams read a comma as a part of the value.
-            Fit::Always if line.contains(',') && !self.matches(first(Syntax::Strict)) => {
-                Fit::Sometimes
-            }
+            Fit::Always if !self.matches(sent.cookie(&self.name, Syntax::Strict)) => Fit::Sometimes,
             fit => fit,
         }
     }
 
-    /// Routing reads the `first` value, and an upstream any of `all`.
+    /// Routing reads the `first` value, and an upstream any of `all`, as `read` returns it.
     fn fit<'a>(
         &self,
-        first: Option<Cow<'a, str>>,
-        mut all: impl Iterator<Item = Cow<'a, str>>,
+        first: Option<&str>,
+        all: &'a Pairs,
+        read: impl Fn(&'a str) -> Cow<'a, str>,
         folds_case: bool,
     ) -> Fit {
-        match self.matches(first) {
-            true if all.all(|value| self.value.matches(&value)) => Fit::Always,
-            false if !all.any(|value| self.resembles(&value, folds_case)) => Fit::Never,
-            _ => Fit::Sometimes,
+        let is_routed = self.matches(first);
+        let differs = |value: &str| match is_routed {
+            true => !self.value.matches(value),
+            false => self.resembles(value, folds_case),
+        };
+        let mut found = all.candidates(&self.name).filter(|it| it.is_found_by(Syntax::Lenient));
+        // Values compare faster than names.
+        if found.any(|it| differs(&read(it.value)) && it.is_read_as(&self.name)) {
+            Fit::Sometimes
+        } else if is_routed {
+            Fit::Always
+        } else {
+            Fit::Never
         }
     }
 
@@ -174,11 +176,6 @@ pub(super) enum Fit {
     Always,
 }
 
-/// The first value of a query parameter, decoded.
-pub(super) fn parameter<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
-    values(query, name).next().map(decode)
-}
-
 /// The first cookie of a name, in the joined lines that [`HeaderLookup`] returns.
 pub fn cookie<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     cookie::first(line, name, Syntax::Lenient)
@@ -187,6 +184,16 @@ pub fn cookie<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::route::RouteRequest;
+
+    #[derive(Debug)]
+    struct Cookies(&'static str);
+
+    impl HeaderLookup for Cookies {
+        fn header_value(&self, _name: &str) -> Option<Cow<'_, str>> {
+            Some(self.0.into())
+        }
+    }
 
     #[test]
     fn commas_and_quotes_leave_doubt() {
@@ -198,7 +205,8 @@ mod tests {
             ("mode=\"demo\"", Fit::Sometimes),
             ("mode=live", Fit::Never),
         ] {
-            assert_eq!(condition.cookie_fit(line, false), expected, "{line}");
+            let request = RouteRequest { headers: &Cookies(line), ..RouteRequest::new("", "", "") };
+            assert_eq!(condition.cookie_fit(&Sent::new(&request), false), expected, "{line}");
         }
     }
 }

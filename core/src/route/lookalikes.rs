@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use super::condition::Fit;
 use super::pattern::{Pattern, segments};
+use super::sent::Sent;
 use super::spellings::{Spellings, lower_case};
 use super::{HostPattern, Match, PathPattern, RouteRequest, Routes};
 
@@ -85,14 +86,15 @@ impl Lookalikes {
         let path_suffixes = self.spellings.path_suffixes && !own.path.is_literal();
         let paths = Spellings { path_suffixes, ..self.spellings }.stems(request.path);
         let stems: SmallVec<_, 2> = paths.iter().map(|path| self.stem(path)).collect();
+        let sent = &Sent::new(request);
         let mut found = SmallVec::new();
         for index in self.candidates(&stems) {
             let entry = &self.entries[index];
-            let Some(one) = self.resemble(entry, request, &stems) else { continue };
+            let Some(one) = self.resemble(entry, sent, &stems) else { continue };
             let is_last = one.is_exact;
             found.push(one);
             if is_last {
-                let twins = self.twins(entry).filter_map(|it| self.resemble(it, request, &stems));
+                let twins = self.twins(entry).filter_map(|it| self.resemble(it, sent, &stems));
                 found.extend(twins.filter(|twin| twin.path.is_some()));
                 return Some(found);
             }
@@ -119,12 +121,8 @@ impl Lookalikes {
         Stem { path, folded }
     }
 
-    fn resemble(
-        &self,
-        entry: &Entry,
-        request: &RouteRequest<'_>,
-        stems: &[Stem<'_>],
-    ) -> Option<Lookalike> {
+    fn resemble(&self, entry: &Entry, sent: &Sent<'_>, stems: &[Stem<'_>]) -> Option<Lookalike> {
+        let request = sent.request;
         let matcher = &entry.matcher;
         if !matcher.matches_method(request.method)
             || entry.host.as_ref().is_some_and(|host| !host.matches(request.host))
@@ -137,10 +135,9 @@ impl Lookalikes {
             false => Some(stems.iter().find_map(|stem| self.respell(entry, stem))?),
         };
         let folds_case = !self.spellings.is_case_sensitive;
-        let line = || request.headers.header_value("cookie").unwrap_or_default();
         let headers = matcher.headers.iter().map(|it| it.header_fit(request.headers, folds_case));
-        let cookies = matcher.cookies.iter().map(|it| it.cookie_fit(&line(), folds_case));
-        let query = matcher.query.iter().map(|it| it.query_fit(request.query, folds_case));
+        let cookies = matcher.cookies.iter().map(|it| it.cookie_fit(sent, folds_case));
+        let query = matcher.query.iter().map(|it| it.query_fit(sent, folds_case));
         let is_exact = match headers.chain(cookies).chain(query).min() {
             Some(Fit::Never) => return None,
             Some(Fit::Always) | None => path.is_none(),

@@ -14,11 +14,11 @@ mod path_set;
 mod pattern;
 mod rivals;
 mod segment;
+mod sent;
 mod spellings;
 mod table;
 mod template;
 
-use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -31,9 +31,11 @@ pub use self::lookalikes::{Lookalike, Lookalikes};
 pub use self::overlaps::Overlap;
 pub use self::pattern::{PathPattern, PatternError};
 pub use self::rivals::{Reach, Relation, Rivals, SampleRequest, Shared};
+use self::sent::Sent;
 pub use self::spellings::{Spellings, lower_case};
 pub use self::table::{Routes, UnreachableRoute};
 use crate::path::PathOptions;
+use crate::query::Syntax;
 
 /// The conditions under which a route matches a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,14 +95,11 @@ impl<'a> RouteRequest<'a> {
 
 impl Match {
     /// Whether a request matches, ignoring host and method.
-    fn matches_except_method(&self, request: &RouteRequest<'_>) -> bool {
+    fn matches_except_method(&self, sent: &Sent<'_>) -> bool {
+        let request = sent.request;
         self.path.matches(request.path)
             && self.headers.iter().all(|one| one.matches_header(request.headers))
-            && (self.cookies.is_empty() || self.matches_cookies(request))
-            && self
-                .query
-                .iter()
-                .all(|one| one.matches(condition::parameter(request.query, &one.name)))
+            && (self.cookies.is_empty() && self.query.is_empty() || self.matches_pairs(sent))
             && (self.sources.is_empty() || self.matches_source(request))
     }
 
@@ -108,10 +107,7 @@ impl Match {
     pub fn mismatches<'a>(&'a self, request: &RouteRequest<'_>) -> Vec<Mismatch<'a>> {
         let headers = self.headers.iter().filter(|one| !one.matches_header(request.headers));
         let mut mismatches: Vec<_> = headers.map(|one| Mismatch::Header(&one.name)).collect();
-        let parameter = |one: &Condition| condition::parameter(request.query, &one.name);
-        if !self.matches_cookies(request)
-            || !self.query.iter().all(|one| one.matches(parameter(one)))
-        {
+        if !self.matches_pairs(&Sent::new(request)) {
             mismatches.push(Mismatch::Other);
         }
         mismatches
@@ -123,11 +119,10 @@ impl Match {
         self.methods.is_empty() || self.methods.iter().any(|allowed| **allowed == *method)
     }
 
-    fn matches_cookies(&self, request: &RouteRequest<'_>) -> bool {
-        let line = request.headers.header_value("cookie").unwrap_or_default();
-        self.cookies
-            .iter()
-            .all(|one| one.matches(condition::cookie(&line, &one.name).map(Cow::Borrowed)))
+    /// Whether the cookies and the query meet their conditions.
+    fn matches_pairs(&self, sent: &Sent<'_>) -> bool {
+        self.cookies.iter().all(|one| one.matches(sent.cookie(&one.name, Syntax::Lenient)))
+            && self.query.iter().all(|one| one.matches(sent.parameter(&one.name)))
     }
 
     fn matches_source(&self, request: &RouteRequest<'_>) -> bool {

@@ -172,7 +172,7 @@ proptest! {
         let all = patterns.iter().map(|path| Match { path: path.clone(), ..Match::default() });
         let Ok(table) = Routes::new(all.map(|one| (one, ())).collect()) else { return Ok(()) };
         let request = RouteRequest::new("x", if path.is_empty() { "/" } else { &path }, "GET");
-        let by_scan = table.iter().find(|(one, ())| one.matches_except_method(&request)).map(|(one, ())| one);
+        let by_scan = table.iter().find(|(one, ())| one.matches_except_method(&super::sent::Sent::new(&request))).map(|(one, ())| one);
         prop_assert_eq!(table.find(&request).map(|(one, ())| one), by_scan);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ptr;
 
 use super::pattern::segments;
+use super::sent::Sent;
 use super::{Condition, HostPattern, Match, RouteRequest};
 use crate::path::{PathError, PathOptions};
 
@@ -84,10 +85,11 @@ impl<T> Routes<T> {
     /// The best matching route, after its position in the order of precedence.
     #[inline]
     pub(super) fn find_ranked(&self, request: &RouteRequest<'_>) -> Option<(usize, &Match, &T)> {
+        let sent = &Sent::new(request);
         let matches = |index: &&usize| {
             let entry = self.entries.get(**index).and_then(|entry| self.match_host(entry, request));
             entry.is_some_and(|one| {
-                one.matches_method(request.method) && one.matches_except_method(request)
+                one.matches_method(request.method) && one.matches_except_method(sent)
             })
         };
         let named = self.by_first_segment(request).iter().find(matches);
@@ -157,7 +159,8 @@ impl<T> Routes<T> {
         let indices = self.by_first_segment(request).iter().chain(&self.others);
         let entries = indices.filter_map(|index| self.entries.get(*index));
         let matching = entries.filter_map(|entry| self.match_host(entry, request));
-        let matching = matching.filter(|one| one.matches_except_method(request));
+        let sent = &Sent::new(request);
+        let matching = matching.filter(|one| one.matches_except_method(sent));
         matching.flat_map(|one| one.methods.iter().map(|method| &**method)).collect()
     }
 

@@ -46,14 +46,14 @@ impl<V> Edits<V> {
         self.set.iter_mut().for_each(|(pointer, _)| pointer.ignore_case());
     }
 
-    /// Changes a value; `value` makes those that are set.
+    /// Changes a value; `value` makes those that are set, in their order.
     ///
     /// # Errors
     /// [`BudgetError`].
     pub fn apply<'a>(
         &self,
         json: Json<'a>,
-        value: impl Fn(&V) -> Json<'a>,
+        value: impl FnMut(&V) -> Json<'a>,
     ) -> Result<Json<'a>, BudgetError> {
         self.run(json, value, |_, _, _, _| Ok(()))
     }
@@ -65,7 +65,7 @@ impl<V> Edits<V> {
     pub fn enforce<'a>(
         &self,
         json: Json<'a>,
-        value: impl Fn(&V) -> Json<'a>,
+        value: impl FnMut(&V) -> Json<'a>,
     ) -> Result<Json<'a>, EditError> {
         self.run(json, value, shape::check)
     }
@@ -74,7 +74,7 @@ impl<V> Edits<V> {
     fn run<'a, E: From<BudgetError>>(
         &self,
         json: Json<'a>,
-        value: impl Fn(&V) -> Json<'a>,
+        mut value: impl FnMut(&V) -> Json<'a>,
         check: impl Fn(&mut Node<'a>, &[&[Token]], Access, &mut NodeBudget) -> Result<(), E>,
     ) -> Result<Json<'a>, E> {
         let Json { mut root, mut budget } = json;

@@ -84,7 +84,7 @@ fn inflate(reader: impl Read, max: u64, bytes: &mut Vec<u8>) -> io::Result<usize
     reader.take(max.saturating_add(1)).read_to_end(bytes)
 }
 
-/// Compresses at the fast level, since this blocks the core.
+/// Compresses at the fast level, since the client waits for it.
 pub(crate) fn gzip(buffered: BufferedBody) -> Result<BufferedBody, BufferError> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     // Writing to memory does not fail.
@@ -97,7 +97,7 @@ pub(crate) fn gzip(buffered: BufferedBody) -> Result<BufferedBody, BufferError> 
 mod tests {
     use http::HeaderValue;
 
-    use super::super::BufferBudget;
+    use super::super::tests::budget;
     use super::*;
 
     fn from_headers(values: &[&'static str]) -> Result<Encoding, BufferError> {
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn decompression_stops_at_the_bound() {
-        let buffers = BufferBudget::default();
+        let buffers = budget(1 << 30);
         let compressed = |length| gzip(buffers.hold(vec![b'a'; length]).unwrap()).unwrap();
         let bomb = compressed(100 << 20);
         assert!(bomb.bytes.len() < 1 << 20);

@@ -1,47 +1,40 @@
 //! Buffers whole bodies for transformation or composition.
 //!
-//! Each body is bounded in size and time. A core's total is bounded too, until the last byte is
-//! written, or slow readers could exhaust memory.
+//! Each body is bounded in size and time. It counts against its caller's share of the buffers until
+//! the last byte is written, or slow readers could exhaust memory.
 
 mod encoding;
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::Body;
 use tokio::time::timeout;
+use tollgate_runtime::long_work;
+use tollgate_runtime::share::{CallerId, Permit, Pool, ShortageError};
 
 pub(crate) use self::encoding::{Encoding, decompress, gzip};
 
-/// Bytes of bodies that a core holds at once.
-const HELD_MAX: usize = 128 << 20;
-
 /// The longest body that can be buffered, whatever its route allows.
-pub(crate) const BODY_BYTES_MAX: u64 = HELD_MAX as u64;
+pub(crate) const BODY_BYTES_MAX: u64 = 128 << 20;
 
 /// Timeout for reading a body after its head.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Tracks a core's buffered bytes.
-#[derive(Clone, Debug, Default)]
-pub struct BufferBudget(Arc<AtomicUsize>);
-
-/// A share of the core's budget.
-#[derive(Debug)]
-pub(crate) struct BufferPermit {
-    held: Arc<AtomicUsize>,
-    bytes: usize,
+/// One caller's access to the buffers.
+#[derive(Clone, Debug)]
+pub struct BufferBudget {
+    pool: Pool,
+    caller: CallerId,
 }
 
 /// A body that was read.
 #[derive(Debug)]
 pub struct BufferedBody {
     pub(crate) bytes: Vec<u8>,
-    permit: BufferPermit,
+    permit: Permit,
 }
 
 /// Why a body was not read.
@@ -53,31 +46,40 @@ pub enum BufferError {
     Truncated,
     /// The body timed out.
     Timeout,
-    /// The core holds too much already.
+    /// The buffers are short, and the caller has its share already.
     Full,
     /// The content encoding is unsupported or corrupt.
     Encoding,
 }
 
+impl From<ShortageError> for BufferError {
+    fn from(_: ShortageError) -> Self {
+        Self::Full
+    }
+}
+
 impl BufferBudget {
-    pub(crate) fn permit(&self) -> BufferPermit {
-        BufferPermit { held: Arc::clone(&self.0), bytes: 0 }
+    /// The share that this caller has of `pool`, which counts bytes.
+    pub fn new(pool: &Pool, caller: CallerId) -> Self {
+        Self { pool: pool.clone(), caller }
     }
 
     /// A body without bytes, to which [`BufferedBody::push`] adds.
     pub fn empty(&self) -> BufferedBody {
-        BufferedBody { bytes: Vec::new(), permit: self.permit() }
+        BufferedBody { bytes: Vec::new(), permit: self.pool.permit(self.caller) }
     }
 
-    /// Accounts for bytes that are stored elsewhere.
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<BufferPermit, BufferError> {
-        let mut permit = self.permit();
-        permit.resize(bytes).map(|()| permit)
+    /// Whether the caller may hold so many more bytes now.
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        self.pool.has_room(self.caller, bytes)
     }
 
     /// Accounts for a locally built body.
-    pub(crate) fn hold(&self, bytes: Vec<u8>) -> Result<BufferedBody, BufferError> {
-        Ok(BufferedBody { permit: self.reserve(bytes.len())?, bytes })
+    ///
+    /// # Errors
+    /// [`BufferError::Full`].
+    pub fn hold(&self, bytes: Vec<u8>) -> Result<BufferedBody, BufferError> {
+        Ok(BufferedBody { permit: self.pool.take(self.caller, bytes.len())?, bytes })
     }
 
     /// Reads a body within the given size and time.
@@ -109,30 +111,11 @@ impl BufferBudget {
     }
 }
 
-impl BufferPermit {
-    pub(crate) fn resize(&mut self, bytes: usize) -> Result<(), BufferError> {
-        let more = bytes.saturating_sub(self.bytes);
-        if more > 0 && self.held.load(Relaxed).saturating_add(more) > HELD_MAX {
-            return Err(BufferError::Full);
-        }
-        self.held.fetch_add(more, Relaxed);
-        self.held.fetch_sub(self.bytes.saturating_sub(bytes), Relaxed);
-        self.bytes = bytes;
-        Ok(())
-    }
-}
-
-impl Drop for BufferPermit {
-    fn drop(&mut self) {
-        self.held.fetch_sub(self.bytes, Relaxed);
-    }
-}
-
 impl BufferedBody {
     /// Appends bytes.
     ///
     /// # Errors
-    /// [`BufferError`] if the body would exceed `max`, or the core its budget.
+    /// [`BufferError`] if the body would exceed `max`, or the caller its share.
     pub fn push(&mut self, data: &[u8], max: u64) -> Result<(), BufferError> {
         let length = self.bytes.len() + data.len();
         if length as u64 > max.min(BODY_BYTES_MAX) {
@@ -143,10 +126,31 @@ impl BufferedBody {
         Ok(())
     }
 
+    /// Counts the body for another caller.
+    ///
+    /// # Errors
+    /// [`BufferError::Full`].
+    pub fn transfer(&mut self, caller: CallerId) -> Result<(), BufferError> {
+        Ok(self.permit.transfer(caller)?)
+    }
+
     /// Moves the bytes and their share out.
-    pub(crate) fn take(&mut self) -> Self {
-        let empty = BufferBudget(Arc::clone(&self.permit.held)).empty();
+    #[must_use]
+    pub fn take(&mut self) -> Self {
+        let empty = Self { bytes: Vec::new(), permit: self.permit.sibling() };
         std::mem::replace(self, empty)
+    }
+
+    /// Runs work that decodes or parses the body, so that other requests need not wait for it.
+    pub(crate) async fn process<R: Send + 'static>(
+        self,
+        encoding: Encoding,
+        work: impl FnOnce(Self) -> R + Send + 'static,
+    ) -> R {
+        // The length of a compressed body says nothing about the time that it takes.
+        let is_plain = encoding == Encoding::Identity || self.bytes.is_empty();
+        let bytes = if is_plain { self.bytes.len() } else { usize::MAX };
+        long_work::run(self.permit.caller(), bytes, move || work(self)).await
     }
 
     /// Replaces the bytes and adjusts the accounting.
@@ -178,27 +182,30 @@ mod tests {
 
     use super::*;
 
+    pub(super) fn budget(bytes: usize) -> BufferBudget {
+        BufferBudget::new(&Pool::new(bytes), CallerId::default())
+    }
+
     #[test]
-    fn core_buffer_budget_is_enforced() {
-        let buffers = BufferBudget::default();
+    fn body_counts_until_its_last_reference() {
+        let buffers = budget(8_000);
         let body = |length: usize| Full::new(Bytes::from(vec![0; length]));
         let read = |length| buffers.collect(&mut body(length), u64::MAX).now_or_never().unwrap();
-        let max = HELD_MAX / 2;
-        let (first, second) = (read(max).unwrap(), read(max).unwrap());
+        let first = read(3_500).unwrap();
+        let shared = Bytes::from(read(3_500).unwrap());
         assert_eq!(read(1).unwrap_err(), BufferError::Full);
         drop(first);
-        let shared = Bytes::from(second);
         let part = shared.slice(..1);
         drop(shared);
-        assert_eq!(read(max + 1).unwrap_err(), BufferError::Full);
+        assert_eq!(read(3_501).unwrap_err(), BufferError::Full);
         drop(part);
-        assert_eq!(read(2 * max).unwrap().bytes.len(), 2 * max);
-        assert_eq!(buffers.0.load(Relaxed), 0);
+        assert_eq!(read(7_000).unwrap().bytes.len(), 7_000);
+        assert_eq!(buffers.pool.used(), 0);
     }
 
     #[test]
     fn body_size_bound_is_enforced() {
-        let buffers = BufferBudget::default();
+        let buffers = budget(100);
         let frames = || {
             let frames = [b"abc", b"def"].map(|data| Ok::<_, Infallible>(Bytes::from_static(data)));
             let frames = frames.map(|data| data.map(http_body::Frame::data));

@@ -23,7 +23,7 @@ use crate::headers::hop_by_hop;
 use crate::response::ResponseBody as Body;
 use crate::route_table::{Leg, Placement};
 use crate::traffic_split::{Ending, VersionSample};
-use crate::transform::{TransformError, has_body};
+use crate::transform::{BodyEdits, TransformError, has_body};
 use crate::upstream::{
     AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamError, is_much_shorter,
 };
@@ -138,7 +138,7 @@ impl<D: Decide> Edge<D> {
         budget: LegTimeout,
     ) -> LegOutcome {
         let (leg, state) = (guard.leg, guard.state);
-        let (mut head, upload) = match self.leg_request(guard) {
+        let (mut head, upload) = match self.leg_request(guard).await {
             Ok(request) => request,
             Err(failure) => return failure.map_or(LegOutcome::Skipped, LegOutcome::Failed),
         };
@@ -204,7 +204,7 @@ impl<D: Decide> Edge<D> {
     }
 
     /// A leg's request, or else its error; none if the leg is skipped.
-    fn leg_request(
+    async fn leg_request(
         &self,
         guard: &mut LegGuard<'_, D>,
     ) -> Result<(RequestHead, Upload), Option<EdgeError>> {
@@ -216,7 +216,7 @@ impl<D: Decide> Edge<D> {
             guard.attempts.cause = Some(cause.into());
             Some(failure)
         })?;
-        let upload = state.upload(leg, &mut head.headers, &vars, &self.buffers)?;
+        let upload = state.upload(leg, &mut head.headers, &vars).await?;
         Ok((head, upload))
     }
 
@@ -231,30 +231,38 @@ impl<D: Decide> Edge<D> {
         elapsed: Duration,
     ) -> Result<(BufferedBody, Option<BufferedBody>), TransformError> {
         let (head, mut body) = response.into_parts();
-        let null = || Ok((self.buffers.hold(b"null".to_vec())?, None));
+        let buffers = &guard.state.buffers;
         if !has_body(status) {
-            return null();
+            return Ok((buffers.hold(b"null".to_vec())?, None));
         }
         let edits = &guard.leg.response;
         let encoding = Encoding::from_headers(&head.headers)?;
         let left = budget.effective().saturating_sub(elapsed);
-        let read = self.buffers.read(&mut body, edits.bytes_max, left).await;
+        let read = buffers.read(&mut body, edits.bytes_max, left).await;
         if read.as_ref().is_err_and(|error| *error == BufferError::Timeout)
             && !budget.is_shortened()
         {
             body.time_out();
         }
-        let buffered = decompress(read?, encoding, edits.bytes_max)?;
-        if trim(&buffered.bytes).is_empty() {
-            return null();
-        }
+        let BodyEdits { bytes_max, passes_non_json, .. } = *edits;
         let keeps = is_referenced && !edits.edits.is_empty();
-        // With `on_non_json: pass`, the body may not be JSON.
-        let is_json = |text: &[u8]| str::from_utf8(text).is_ok_and(|it| Json::parse(it).is_ok());
-        let original = Some(trim(&buffered.bytes))
-            .filter(|text| keeps && (!edits.passes_non_json || is_json(text)));
-        let original = original.map(|text| self.buffers.hold(text.to_vec())).transpose()?;
-        Ok((edits.apply_as_json(buffered, &guard.state.vars(&[]))?, original))
+        let rendered = edits.render(&guard.state.vars(&[]));
+        let buffers = buffers.clone();
+        let edit = move |sent| {
+            let plain = decompress(sent, encoding, bytes_max)?;
+            let text = trim(&plain.bytes);
+            if text.is_empty() {
+                return Ok((buffers.hold(b"null".to_vec())?, None));
+            }
+            // With `on_non_json: pass`, the body may not be JSON.
+            let is_json = || str::from_utf8(text).is_ok_and(|it| Json::parse(it).is_ok());
+            let mut original = None;
+            if keeps && (!passes_non_json || is_json()) {
+                original = Some(buffers.hold(text.to_vec())?);
+            }
+            Ok((rendered.apply_as_json(plain)?, original))
+        };
+        read?.process(encoding, edit).await
     }
 }
 

@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, Uri};
 
 use super::ComposeState;
 use super::target::RenderError;
-use crate::buffer::{BufferBudget, Encoding, decompress};
+use crate::buffer::{Encoding, decompress};
 use crate::failure::EdgeError;
 use crate::forward::{set_identity_headers, upstream_host};
 use crate::route_table::Leg;
@@ -74,12 +74,11 @@ impl ComposeState<'_> {
     }
 
     /// Builds a leg's request body, and corrects the headers that describe it.
-    pub(super) fn upload(
+    pub(super) async fn upload(
         &self,
         leg: &Leg,
         headers: &mut HeaderMap,
         vars: &TemplateVars<'_>,
-        buffers: &BufferBudget,
     ) -> Result<Upload, EdgeError> {
         let body = self.body.clone().filter(|_| leg.sends_body(self.ctx.method));
         let Some(edits) = &leg.request else {
@@ -92,11 +91,12 @@ impl ComposeState<'_> {
             }
             (None, _) => return Err(NOT_JSON),
         };
-        let edited = Encoding::from_headers(headers).and_then(|encoding| {
-            let buffered = buffers.hold(body.as_deref().unwrap_or(b"{}").to_vec())?;
-            decompress(buffered, encoding, edits.bytes_max)
-        });
-        let edited = edited.map_err(TransformError::Buffer).and_then(|it| edits.apply(it, vars));
+        let encoding = Encoding::from_headers(headers)?;
+        let sent = self.buffers.hold(body.as_deref().unwrap_or(b"{}").to_vec())?;
+        let rendered = edits.render(vars);
+        let bytes_max = edits.bytes_max;
+        let edit = move |sent| rendered.apply(decompress(sent, encoding, bytes_max)?);
+        let edited = sent.process(encoding, edit).await;
         let edited = edited.map_err(TransformError::to_request_error)?;
         strip_body_headers(headers);
         headers.insert(CONTENT_TYPE, content_type);

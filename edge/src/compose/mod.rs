@@ -30,6 +30,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
 use tollgate_core::time::Monotonic;
+use tollgate_runtime::long_work;
 
 use self::cache_headers::CacheHeaders;
 use self::leg::LegOutcome;
@@ -37,12 +38,13 @@ use self::leg_headers::prepare_headers;
 use self::merge::{LegFailure, Part, merge_page, total_failure};
 pub use self::preview::Preview;
 use crate::access_record::{AccessRecord, LegRecord};
-use crate::buffer::{BufferBudget, BufferedBody, gzip};
+use crate::buffer::{BufferBudget, BufferedBody, Encoding, gzip};
 use crate::caching::{make_private, remove_cdn_directives};
 use crate::decide::{Allowed, Decide};
 use crate::dispatch::Dispatch;
-use crate::exchange::{Edge, Exchange, RequestParts, finalize_error, finalize_response};
+use crate::exchange::{Edge, Exchange, RequestParts};
 use crate::failure::EdgeError;
+use crate::finalize::{finalize_error, finalize_response};
 use crate::header_value::value;
 use crate::headers::cdn_loop;
 use crate::request_context::{RequestContext, method_not_allowed};
@@ -67,6 +69,7 @@ struct ComposeState<'a> {
     headers: HeaderMap,
     /// The request body, for legs that send one.
     body: Option<Bytes>,
+    buffers: BufferBudget,
     dispatch: Dispatch<'a>,
     tolerated: PathOptions,
     started: Monotonic,
@@ -124,7 +127,8 @@ impl<D: Decide> Edge<D> {
         let RequestParts { mut headers, hop_options, .. } = request;
         let trailers = hop_options.trailers;
         let is_authenticated = allowed.is_private || headers.contains_key(AUTHORIZATION);
-        let (caller, forward) = (allowed.caller(ctx.client), &first.forward);
+        let caller = allowed.caller(ctx.client, exchange.shares.caller());
+        let forward = &first.forward;
         self.set_upstream_headers(&mut headers, ctx, &exchange.conn.forwarded, forward, &allowed);
         cdn_loop::add_fan_out(&mut headers, compose.legs.len());
         prepare_headers(&mut headers);
@@ -137,6 +141,7 @@ impl<D: Decide> Edge<D> {
             allowed: &allowed,
             headers,
             body,
+            buffers: exchange.shares.buffers(),
             dispatch: Dispatch {
                 forward,
                 caller,
@@ -160,7 +165,7 @@ impl<D: Decide> Edge<D> {
         let composed = match refusal {
             Some((_, LegOutcome::Refused(response, _))) => Ok((*response, false)),
             Some((at, LegOutcome::Failed(failure))) => Err((Some(at), failure)),
-            _ => state.response(&self.buffers).map_err(|failure| (None, failure)),
+            _ => state.response().await.map_err(|failure| (None, failure)),
         };
         drop(state);
         let (response, is_partial) = composed.unwrap_or_else(|(at, failure)| {
@@ -268,27 +273,27 @@ impl ComposeState<'_> {
     }
 
     /// The merged response, and whether it is partial.
-    fn response(
-        &self,
-        buffers: &BufferBudget,
-    ) -> Result<(Response<ResponseBody>, bool), EdgeError> {
+    async fn response(&self) -> Result<(Response<ResponseBody>, bool), EdgeError> {
         let parts: Vec<_> = self.parts.iter().map(to_part).collect();
         if let Some(LegFailure { status, reason }) = total_failure(&parts) {
             let message = "all upstream requests failed";
             return Err(EdgeError { status, reason, message, headers: None, retry_after: None });
         }
         let to_error = |to_error: TransformError| to_error.to_response_error();
+        let length = |part: &Part<'_>| if let Part::Success(text) = part { text.len() } else { 0 };
+        long_work::wait_for_slice(parts.iter().map(length).sum()).await;
         let merged =
             merge_page(self.compose, &parts).map_err(|_| to_error(TransformError::Json))?;
-        let caching = self.caching.borrow();
-        let buffered = buffers.hold(merged.text.into_bytes());
-        let buffered = buffered
-            .and_then(|buffered| if caching.is_gzip { gzip(buffered) } else { Ok(buffered) });
+        let is_gzip = self.caching.borrow().is_gzip;
+        let buffered = match self.buffers.hold(merged.text.into_bytes()) {
+            Ok(plain) if is_gzip => plain.process(Encoding::Identity, gzip).await,
+            other => other,
+        };
         let buffered = buffered.map_err(|error| to_error(TransformError::Buffer(error)))?;
         let mut response = Response::new(Bytes::from(buffered));
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        caching.write(headers);
+        self.caching.borrow().write(headers);
         self.copy_headers(headers);
         let is_partial = !merged.missing.is_empty();
         if is_partial {

@@ -32,7 +32,7 @@ fn leg(at: usize, path: &str, names: &[Arc<str>], is_required: bool) -> Leg {
         timeout: Duration::from_secs(1),
         request_headers: HeaderEdits::default(),
         response: BodyEdits {
-            edits: tollgate_json::Edits::default(),
+            edits: Default::default(),
             bytes_max: 1_000,
             passes_non_json: false,
             checks_shape: false,

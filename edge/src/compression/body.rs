@@ -4,31 +4,23 @@
 //! flushed when it pauses, so that compression never holds a response back.
 
 use std::pin::Pin;
-use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::{fmt, io};
 
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body, Frame};
+use tollgate_runtime::share::Permit;
 use tollgate_runtime::time_slice::{self, SLICE_BYTES};
 
 use super::encoder::{Coding, Encoder};
 use crate::framing::PollFrame;
 use crate::upstream::BodyError;
 
-/// Responses that one core compresses at once. Each holds less than 1 MiB, for as long as its
-/// client takes to read.
-const ENCODERS_MAX: usize = 256;
-
-/// Counts a core's encoders: each holds a reference.
-#[derive(Debug, Default)]
-pub(crate) struct EncoderSlots(Rc<()>);
-
-/// An encoder that counts towards [`ENCODERS_MAX`].
+/// An encoder that counts against its caller's share.
 pub(super) struct CountedEncoder {
     encoder: Encoder,
-    _slot: Rc<()>,
+    _permit: Permit,
 }
 
 /// Compresses another body.
@@ -45,14 +37,11 @@ pub(super) struct CompressedBody<B> {
     trailers: Option<HeaderMap>,
 }
 
-impl EncoderSlots {
-    /// An encoder for a body of this length; `None` if the core has too many.
-    pub(super) fn acquire(&self, coding: Coding, length: Option<u64>) -> Option<CountedEncoder> {
-        if Rc::strong_count(&self.0) > ENCODERS_MAX {
-            return None;
-        }
-        let encoder = Encoder::new(coding, length).ok()?;
-        Some(CountedEncoder { encoder, _slot: Rc::clone(&self.0) })
+impl CountedEncoder {
+    /// An encoder for a body of this length; `None` if `permit` cannot grow to one.
+    pub(super) fn new(coding: Coding, length: Option<u64>, mut permit: Permit) -> Option<Self> {
+        permit.resize(1).ok()?;
+        Some(Self { encoder: Encoder::new(coding, length).ok()?, _permit: permit })
     }
 }
 

@@ -11,9 +11,9 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Version};
 use http_body::Body as _;
+use tollgate_runtime::share::Permit;
 
-use self::body::CompressedBody;
-pub(crate) use self::body::EncoderSlots;
+use self::body::{CompressedBody, CountedEncoder};
 pub use self::encoder::Coding;
 use crate::entity_tag;
 use crate::grpc::GRPC;
@@ -77,13 +77,13 @@ impl Compression {
         weight(headers, "identity").is_none_or(|identity| identity <= best).then_some(coding)
     }
 
-    /// Compresses a response, if it and its request allow that.
+    /// Compresses a response, if it and its request allow that. `permit` is for the pool of encoders.
     pub(crate) fn apply(
         &self,
         mut response: Response<ResponseBody>,
         method: &Method,
         negotiated: Negotiated,
-        slots: &EncoderSlots,
+        permit: Permit,
     ) -> Response<ResponseBody> {
         let Negotiated { coding, has_compressed_copy, has_chunks } = negotiated;
         if response.status() == StatusCode::NOT_MODIFIED {
@@ -103,8 +103,8 @@ impl Compression {
         let length = response.body().size_hint().exact();
         let coding = coding.filter(|_| has_content && (has_chunks || length.is_none()));
         let Some(coding) = coding else { return response };
-        // With every slot taken, the client gets the response uncompressed.
-        let Some(encoder) = slots.acquire(coding, length) else { return response };
+        // Beyond its share of the encoders, a caller gets the response uncompressed.
+        let Some(encoder) = CountedEncoder::new(coding, length, permit) else { return response };
         let headers = response.headers_mut();
         strip_body_headers(headers);
         entity_tag::weaken(headers, coding.tag_suffix());

@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use proptest::prelude::*;
+use tollgate_runtime::share::{CallerId, Pool};
 
 use super::*;
 use crate::header_value::value;
@@ -43,7 +44,8 @@ fn highest_weight_wins_then_route_order() {
 fn pause_flushes_all_input() {
     for coding in [Coding::Gzip, Coding::Zstd] {
         let line = stream::iter([Ok(Frame::data(Bytes::from_static(b"{\"first\": 1}\n")))]);
-        let encoder = EncoderSlots::default().acquire(coding, None).unwrap();
+        let encoder =
+            CountedEncoder::new(coding, None, Pool::new(1).permit(CallerId::default())).unwrap();
         let mut body = CompressedBody::new(StreamBody::new(line.chain(stream::pending())), encoder);
         let (mut output, mut cx) = (Vec::new(), Context::from_waker(Waker::noop()));
         while let Poll::Ready(Some(frame)) = std::pin::Pin::new(&mut body).poll_frame(&mut cx) {
@@ -54,12 +56,13 @@ fn pause_flushes_all_input() {
 }
 
 #[test]
-fn full_core_has_no_encoder() {
-    let slots = EncoderSlots::default();
-    let mut held: Vec<_> = std::iter::from_fn(|| slots.acquire(Coding::Zstd, Some(1))).collect();
-    assert_eq!(held.len(), 256);
+fn caller_beyond_its_share_has_no_encoder() {
+    let pool = Pool::new(16);
+    let encoder = || CountedEncoder::new(Coding::Zstd, Some(1), pool.permit(CallerId::default()));
+    let mut held: Vec<_> = std::iter::from_fn(encoder).collect();
+    assert_eq!(held.len(), 14);
     held.pop();
-    assert!(slots.acquire(Coding::Gzip, None).is_some());
+    assert!(encoder().is_some());
 }
 
 proptest! {
@@ -78,7 +81,7 @@ proptest! {
         let frames = chunks.iter().map(|chunk| Frame::data(Bytes::from(chunk.clone())));
         let frames = frames.chain([Frame::trailers(trailers.clone())]).map(Ok);
         let length = is_sized.then(|| lengths.iter().sum::<usize>() as u64);
-        let encoder = EncoderSlots::default().acquire(coding, length).unwrap();
+        let encoder = CountedEncoder::new(coding, length, Pool::new(1).permit(CallerId::default())).unwrap();
         let body = CompressedBody::new(StreamBody::new(stream::iter(frames)), encoder);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let collected = runtime.block_on(body.collect()).unwrap();

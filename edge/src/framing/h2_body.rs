@@ -7,11 +7,12 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Buf, Bytes};
-use h2::{RecvStream, SendStream};
+use h2::{Reason, RecvStream, SendStream};
 use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
+use tollgate_runtime::share::{CallerId, Permit, ShortageError};
 
 use crate::framing::PollFrame;
 
@@ -32,6 +33,10 @@ struct State {
     is_wanted: bool,
     /// The task that waits for the other clones to be dropped.
     heir: Option<Waker>,
+    /// Counts the data that has arrived and is not read, if anybody does.
+    unread: Option<Permit>,
+    /// Whether that data was beyond its caller's share, so that the body has failed.
+    is_dropped: bool,
 }
 
 /// The bodies of one connection.
@@ -43,11 +48,24 @@ pub struct OpenBodies {
 }
 
 impl OpenBodies {
-    /// The body of the message with these headers.
-    pub fn open(&self, stream: RecvStream, headers: &HeaderMap) -> Http2Body {
+    /// The body of the message with these headers. `unread` grows to the bytes that wait for their
+    /// reader.
+    pub fn open(
+        &self,
+        stream: RecvStream,
+        headers: &HeaderMap,
+        unread: Option<Permit>,
+    ) -> Http2Body {
         let remaining = headers.get(CONTENT_LENGTH).and_then(|it| it.to_str().ok()?.parse().ok());
-        let state =
-            State { stream, merged: VecDeque::new(), remaining, is_wanted: false, heir: None };
+        let state = State {
+            stream,
+            merged: VecDeque::new(),
+            remaining,
+            is_wanted: false,
+            heir: None,
+            unread,
+            is_dropped: false,
+        };
         let state = Arc::new(Mutex::new(state));
         let mut all = self.all.borrow_mut();
         if all.len() == all.capacity() {
@@ -55,6 +73,19 @@ impl OpenBodies {
         }
         all.push(Arc::downgrade(&state));
         Http2Body(state)
+    }
+
+    /// Counts the data that waits for its reader. Call it after the connection has read.
+    ///
+    /// A window that was granted cannot be taken back, and all windows together are far larger than
+    /// the memory. So a body fails if its data is beyond its caller's share.
+    pub(crate) fn count_unread(&self) {
+        let mut all = self.all.borrow_mut();
+        all.retain(|body| {
+            let Some(body) = body.upgrade() else { return false };
+            body.lock().count_unread();
+            true
+        });
     }
 
     /// Takes the waiting frames out of `h2`, without opening any window.
@@ -66,6 +97,19 @@ impl OpenBodies {
 }
 
 impl State {
+    fn count_unread(&mut self) {
+        let Some(unread) = &mut self.unread else { return };
+        let bytes = self.stream.flow_control().used_capacity();
+        self.is_dropped |= unread.resize(bytes).is_err();
+        if self.is_dropped && bytes > 0 {
+            // The arrival of this data has woken any task that waits for it.
+            self.merge_frames();
+            self.merged.clear();
+            let _ = self.stream.flow_control().release_capacity(bytes);
+            self.unread = self.unread.as_ref().map(Permit::sibling);
+        }
+    }
+
     fn merge_frames(&mut self) {
         let mut bytes: usize = self.merged.iter().map(Vec::len).sum();
         // A poll without data would replace the reader's waker.
@@ -86,6 +130,16 @@ impl Http2Body {
     /// Whether anybody has begun to read the body.
     pub(crate) fn is_wanted(&self) -> bool {
         self.0.lock().is_wanted
+    }
+
+    /// Whether the body has failed because its data was beyond its caller's share.
+    pub(crate) fn is_dropped(&self) -> bool {
+        self.0.lock().is_dropped
+    }
+
+    /// Counts its data for another caller.
+    pub(crate) fn transfer(&self, caller: CallerId) -> Result<(), ShortageError> {
+        self.0.lock().unread.as_mut().map_or(Ok(()), |unread| unread.transfer(caller))
     }
 
     /// Polls until no other clone can read the body.
@@ -112,8 +166,12 @@ impl Body for Http2Body {
     type Error = h2::Error;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> PollFrame<h2::Error> {
-        let State { stream, merged, remaining, is_wanted, .. } = &mut *self.0.lock();
+        let State { stream, merged, remaining, is_wanted, unread, is_dropped, .. } =
+            &mut *self.0.lock();
         *is_wanted = true;
+        if *is_dropped {
+            return Poll::Ready(Some(Err(Reason::ENHANCE_YOUR_CALM.into())));
+        }
         let data = match merged.pop_front() {
             Some(data) => Some(Bytes::from(data)),
             None => ready!(stream.poll_data(cx)?),
@@ -122,13 +180,16 @@ impl Body for Http2Body {
             return Poll::Ready(ready!(stream.poll_trailers(cx)?).map(Frame::trailers).map(Ok));
         };
         let _ = stream.flow_control().release_capacity(data.len());
+        if let Some(unread) = unread {
+            let _ = unread.resize(unread.amount().saturating_sub(data.len()));
+        }
         *remaining = remaining.map(|left| left.saturating_sub(data.len() as u64));
         Poll::Ready(Some(Ok(Frame::data(data))))
     }
 
     fn is_end_stream(&self) -> bool {
         let state = self.0.lock();
-        state.merged.is_empty() && state.stream.is_end_stream()
+        !state.is_dropped && state.merged.is_empty() && state.stream.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {

@@ -1,6 +1,7 @@
 //! Header handling: stripping, forwarding information, IDs and edits.
 
 pub(crate) mod accept_encoding;
+mod body_headers;
 pub(crate) mod cache_control;
 pub(crate) mod cdn_loop;
 pub(crate) mod edits;
@@ -17,6 +18,7 @@ use std::borrow::Cow;
 use http::header::VARY;
 use http::{HeaderMap, HeaderValue};
 
+pub(crate) use self::body_headers::BodyHeaders;
 use crate::header_value::value;
 
 /// Removes matching headers. Requests have few headers and usually no match, so a scan is cheaper

@@ -11,7 +11,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Poll, ready};
+use std::task::Poll;
 use std::time::Duration;
 
 use h2::server::Builder;
@@ -19,12 +19,14 @@ use h2::{Ping, PingPong};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
+use tollgate_runtime::share::CallerId;
 use tollgate_runtime::time_slice::Owner;
 
 use self::stream::Streams;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
+use crate::failure::EdgeError;
 use crate::framing::{DATA_FRAME_BUDGET, Inbound, MergingStream, Recipient, RefusalStream};
 
 /// Requests of one HTTP/2 connection at once.
@@ -50,8 +52,9 @@ const PENDING_RESETS_MAX: usize = STREAMS_MAX as usize;
 /// Streams that a client makes us reset (CVE-2025-8671).
 const LOCAL_RESETS_MAX: usize = 1_024;
 
-/// Bytes of one response that wait for the socket, as in hyper.
-const SEND_BUFFER_BYTES: usize = 400 << 10;
+/// Bytes of one response that wait for the socket, beside its latest piece. They count against its
+/// caller's share, and the kernel's buffer keeps a fast connection busy.
+const SEND_BUFFER_BYTES: usize = 64 << 10;
 
 /// The HTTP/2 keepalive ping interval and timeout.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(30);
@@ -69,6 +72,7 @@ pub(crate) async fn serve<D: Decide>(
         edge,
         conn: Rc::clone(conn),
         owner: Owner::current(),
+        peer: CallerId::from_address(conn.client.peer),
         tasks: TaskTracker::new(),
         bodies: Rc::default(),
         progress: Rc::default(),
@@ -76,7 +80,7 @@ pub(crate) async fn serve<D: Decide>(
         date: RefCell::default(),
     });
     let inbound = Rc::new(Inbound::default());
-    let refuse = |refused| streams.edge.refuse(refused, conn);
+    let refuse = |refused| streams.edge.refuse(&EdgeError::framing(refused), conn);
     let stream = MergingStream::from_client(stream, Rc::clone(&streams.bodies));
     let stream = RefusalStream::new(stream, Rc::clone(&inbound), refuse);
     let windows = if is_trusted_proxy { PROXY_WINDOWS } else { CLIENT_WINDOWS };
@@ -91,11 +95,13 @@ pub(crate) async fn serve<D: Decide>(
             is_closing = true;
             connection.graceful_shutdown();
         }
-        while let Some((request, respond)) = ready!(connection.poll_accept(cx)?) {
+        while let Poll::Ready(accepted) = connection.poll_accept(cx)? {
+            let Some((request, respond)) = accepted else { return Poll::Ready(Ok(())) };
             inbound.begin();
             streams.start(request, respond);
         }
-        Poll::Ready(Ok::<_, h2::Error>(()))
+        streams.bodies.count_unread();
+        Poll::<Result<(), h2::Error>>::Pending
     });
     tokio::select! {
         biased;

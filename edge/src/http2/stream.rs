@@ -13,12 +13,14 @@ use bytes::Bytes;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use http::header::{CONTENT_LENGTH, DATE, EXPECT};
-use http::{HeaderValue, Request, Response, StatusCode};
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body::{Body as _, Frame};
 use http_body_util::BodyExt as _;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 use tollgate_runtime::boxed::{out_of_line, pin_in_place};
+use tollgate_runtime::share::{CallerId, ShortageError};
 use tollgate_runtime::time_slice::Owner;
 
 use super::progress::{TrackedChunk, WriteProgress};
@@ -26,6 +28,7 @@ use crate::client_body::ClientBody;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
 use crate::exchange::Edge;
+use crate::failure::EdgeError;
 use crate::framing::{Http2Body, LINGER_BYTES, OpenBodies, poll_window};
 use crate::grpc::is_grpc;
 use crate::header_value::value;
@@ -39,11 +42,16 @@ const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// them.
 const INTERIM_BYTES_MAX: usize = 64 * 1024;
 
+/// Memory of a stream beside its head: its task, its record, and the start of each body.
+const STREAM_BYTES: usize = 16 * 1024;
+
 /// The state that the requests of one connection share.
 pub(super) struct Streams<D> {
     pub(super) edge: Rc<Edge<D>>,
     pub(super) conn: Rc<ConnectionContext>,
     pub(super) owner: Owner,
+    /// The caller of a request of which nothing is known yet.
+    pub(super) peer: CallerId,
     pub(super) tasks: TaskTracker,
     pub(super) bodies: Rc<OpenBodies>,
     pub(super) progress: Rc<WriteProgress>,
@@ -68,7 +76,11 @@ impl<D: Decide> Streams<D> {
         mut respond: SendResponse<TrackedChunk>,
     ) {
         let (head, body) = request.into_parts();
-        let rest = (!body.is_end_stream()).then(|| self.bodies.open(body, &head.headers));
+        let Ok(memory) = self.edge.pools.buffers.take(self.peer, stream_bytes(&head)) else {
+            return self.refuse(&head, respond);
+        };
+        let open = |body| self.bodies.open(body, &head.headers, Some(memory.sibling()));
+        let rest = if body.is_end_stream() { None } else { Some(open(body)) };
         let body = rest.clone().map_or(ClientBody::Empty, ClientBody::Http2);
         let is_waiting = |it: &HeaderValue| it.as_bytes().eq_ignore_ascii_case(b"100-continue");
         let expects_continue = rest.is_some() && head.headers.get(EXPECT).is_some_and(is_waiting);
@@ -77,10 +89,9 @@ impl<D: Decide> Streams<D> {
         let this = Rc::clone(self);
         // Boxed, because tokio would copy the whole future several times. A long response need not
         // keep it.
-        let mut handling =
-            pin_in_place(
-                || async move { this.edge.handle(head, body, &this.conn, None, watch).await },
-            );
+        let mut handling = pin_in_place(|| async move {
+            this.edge.handle(head, body, &this.conn, None, watch, Some(memory)).await
+        });
         let this = Rc::clone(self);
         let task = self.tasks.spawn_local(async move {
             let withheld = rest.as_ref().filter(|_| expects_continue);
@@ -101,6 +112,23 @@ impl<D: Decide> Streams<D> {
             }
         });
         self.conn.watches.move_latest_to(task.abort_handle());
+    }
+
+    /// Responds at once and keeps nothing of the request, because its client may never read.
+    #[cold]
+    fn refuse(&self, head: &Parts, mut respond: SendResponse<TrackedChunk>) {
+        let failure = EdgeError::from(ShortageError);
+        let mut response = self.edge.refuse(&failure, &self.conn);
+        if is_grpc(&head.headers) {
+            response = failure.to_grpc_response();
+        }
+        let (parts, body) = response.into_parts();
+        let has_body = !body.is_empty() && head.method != Method::HEAD;
+        let sent = respond.send_response(Response::from_parts(parts, ()), !has_body);
+        if has_body && let Ok(mut stream) = sent {
+            // The client may be gone.
+            let _ = stream.send_data(self.progress.track(body), true);
+        }
     }
 
     /// Sends the interim responses, and returns the final one; `None` if the client has left. The
@@ -199,6 +227,13 @@ impl BodyWriter {
         }
         Poll::Ready(())
     }
+}
+
+/// The memory of a stream with this head, which is copied once for its upstream.
+fn stream_bytes(head: &Parts) -> usize {
+    let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
+    let headers = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
+    STREAM_BYTES + 2 * (target + headers.sum::<usize>())
 }
 
 /// The upstream's own code, if it has reset its stream.

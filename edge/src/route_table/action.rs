@@ -3,6 +3,7 @@
 use http::{HeaderMap, Method};
 
 use super::{Composition, Forward};
+use crate::protocol::Protocol;
 use crate::{DirectResponse, Redirect};
 
 /// A route's action for an allowed request.
@@ -48,6 +49,17 @@ impl Action {
             _ => (None, &[][..]),
         };
         forward.into_iter().chain(legs.iter().map(|leg| &leg.forward))
+    }
+
+    /// How many of its destinations speak HTTP/1, and so need a connection for each request.
+    #[inline]
+    pub(crate) fn http1_requests(&self) -> usize {
+        let is_http1 = |forward: &Forward| forward.service.protocol == Protocol::Http1;
+        match self {
+            Self::Forward(forward) => usize::from(is_http1(forward)),
+            Self::Compose(it) => it.legs.iter().filter(|leg| is_http1(&leg.forward)).count(),
+            Self::None | Self::Redirect(_) | Self::Reply(_) | Self::Quotas => 0,
+        }
     }
 
     /// A readable description; `None` if another proxy forwards.

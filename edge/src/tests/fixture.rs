@@ -257,6 +257,7 @@ pub(super) fn start(
         BoxServe::new(ServeEdge {
             edge: Rc::new(Edge::new(
                 AllowAll(Arc::clone(&table)),
+                crate::EdgePools::default(),
                 [core as u8; 16],
                 Arc::new(SystemClock::start()),
                 Rc::new(observer.clone()),

@@ -26,7 +26,13 @@ fn exchange(bytes: &[u8], half_closes: bool) -> (String, Vec<AccessRecord>) {
     let table = RouteTable { routes, ..RouteTable::default() };
     let clock = Arc::new(ManualClock::starting_at(Wall::default()));
     let records = Records::default();
-    let edge = Edge::new(AllowAll(Arc::new(table)), [7; 16], clock, Rc::new(records.clone()));
+    let edge = Edge::new(
+        AllowAll(Arc::new(table)),
+        crate::EdgePools::default(),
+        [7; 16],
+        clock,
+        Rc::new(records.clone()),
+    );
     let (near, far) = duplex(1 << 20);
     let client = Downstream { peer: Some(Ipv4Addr::LOCALHOST.into()), ..Downstream::default() };
     let (settings, drain) = (Settings::default(), Drain::new());

@@ -15,6 +15,7 @@ use http::header::{
 };
 use http::{HeaderName, HeaderValue, Method};
 use tollgate_json::{EditError, Edits, Json, JsonError, quote, trim};
+use tollgate_runtime::share::ShortageError;
 
 pub use self::error_format::ErrorFormat;
 pub(crate) use self::error_format::error_vars;
@@ -55,13 +56,19 @@ pub struct Transform {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BodyEdits {
     /// The edits to apply.
-    pub edits: Edits<JsonTemplate>,
+    pub edits: Arc<Edits<JsonTemplate>>,
     /// Bytes of a body, at most, before it is changed and after.
     pub bytes_max: u64,
     /// Whether non-JSON bodies pass unchanged.
     pub passes_non_json: bool,
     /// Whether a body is rejected if its shape would evade an edit.
     pub checks_shape: bool,
+}
+
+/// [`BodyEdits`] with the values that they set for one request.
+pub(crate) struct RenderedBodyEdits {
+    rules: BodyEdits,
+    values: Vec<Json<'static>>,
 }
 
 /// Why a body transform failed.
@@ -112,58 +119,63 @@ impl BodyEdits {
             && !matches!(*method, Method::GET | Method::HEAD | Method::DELETE | Method::OPTIONS)
     }
 
+    /// The edits for one request, which no longer refer to it.
+    pub(crate) fn render(&self, vars: &TemplateVars<'_>) -> RenderedBodyEdits {
+        let values = self.edits.set.iter().map(|(_, value)| value.render(vars)).collect();
+        RenderedBodyEdits { rules: self.clone(), values }
+    }
+}
+
+impl RenderedBodyEdits {
     /// A body as it is after the changes.
-    pub(crate) fn apply(
-        &self,
-        buffered: BufferedBody,
-        vars: &TemplateVars<'_>,
-    ) -> Result<BufferedBody, TransformError> {
+    pub(crate) fn apply(self, buffered: BufferedBody) -> Result<BufferedBody, TransformError> {
+        let Self { rules, values } = self;
         let json = str::from_utf8(&buffered.bytes).ok().map(Json::parse);
         let json = match json {
             Some(Ok(json)) => json,
-            None | Some(Err(JsonError::Syntax(_))) if self.passes_non_json => return Ok(buffered),
+            None | Some(Err(JsonError::Syntax(_))) if rules.passes_non_json => return Ok(buffered),
             _ => return Err(TransformError::Json),
         };
-        if self.edits.is_empty() && trim(&buffered.bytes).len() == buffered.bytes.len() {
+        if rules.edits.is_empty() && trim(&buffered.bytes).len() == buffered.bytes.len() {
             return Ok(buffered);
         }
-        let render = |value: &JsonTemplate| value.render(vars);
-        let edited = if self.checks_shape {
-            self.edits.enforce(json, render)?
+        let mut values = values.into_iter();
+        let next_value = |_: &JsonTemplate| values.next().unwrap_or(Json::null());
+        let edited = if rules.checks_shape {
+            rules.edits.enforce(json, next_value)?
         } else {
-            self.edits.apply(json, render).map_err(EditError::from)?
+            rules.edits.apply(json, next_value).map_err(EditError::from)?
         };
         let text = edited.to_string();
-        self.replace(buffered, text)
+        replace(buffered, text, rules.bytes_max)
     }
 
-    /// Like [`BodyEdits::apply`], but the result is always JSON: a text that passes unedited becomes
-    /// a string.
+    /// Like [`Self::apply`], but the result is always JSON: a text that passes unedited becomes a
+    /// string.
     pub(crate) fn apply_as_json(
-        &self,
+        self,
         buffered: BufferedBody,
-        vars: &TemplateVars<'_>,
     ) -> Result<BufferedBody, TransformError> {
-        if self.passes_non_json {
+        if self.rules.passes_non_json {
             let text = str::from_utf8(&buffered.bytes).map_err(|_| TransformError::Json)?;
             if let Err(JsonError::Syntax(_)) = Json::parse(text) {
                 let quoted = quote(text);
-                return self.replace(buffered, quoted);
+                return replace(buffered, quoted, self.rules.bytes_max);
             }
         }
-        self.apply(buffered, vars)
+        self.apply(buffered)
     }
+}
 
-    fn replace(
-        &self,
-        buffered: BufferedBody,
-        text: String,
-    ) -> Result<BufferedBody, TransformError> {
-        if text.len() as u64 > self.bytes_max {
-            return Err(BufferError::TooLong.into());
-        }
-        Ok(buffered.replace(text.into_bytes())?)
+fn replace(
+    buffered: BufferedBody,
+    text: String,
+    bytes_max: u64,
+) -> Result<BufferedBody, TransformError> {
+    if text.len() as u64 > bytes_max {
+        return Err(BufferError::TooLong.into());
     }
+    Ok(buffered.replace(text.into_bytes())?)
 }
 
 /// The response to a request whose body cannot be buffered.
@@ -186,7 +198,7 @@ impl TransformError {
                 (codes::JSON_SHAPE, message)
             }
             Self::Buffer(BufferError::TooLong) => return BODY_TOO_LONG,
-            Self::Buffer(BufferError::Full) => return overflow(),
+            Self::Buffer(BufferError::Full) => return ShortageError.into(),
             Self::Buffer(BufferError::Encoding) => {
                 (codes::ENCODING, "Content-Encoding must be gzip, deflate or absent")
             }
@@ -214,7 +226,7 @@ impl TransformError {
                 let message = "the upstream response is too large";
                 (codes::ANSWER_TOO_LONG, message)
             }
-            Self::Buffer(BufferError::Full) => return overflow(),
+            Self::Buffer(BufferError::Full) => return ShortageError.into(),
             Self::Buffer(BufferError::Encoding) => {
                 let message = "the upstream response has an unsupported Content-Encoding";
                 (codes::ANSWER_ENCODING, message)
@@ -228,11 +240,6 @@ impl TransformError {
         };
         EdgeError::new(code, message)
     }
-}
-
-fn overflow() -> EdgeError {
-    let message = "the gateway is buffering too much data; retry later";
-    EdgeError { retry_after: Some(1), ..EdgeError::new(codes::BUFFERS_FULL, message) }
 }
 
 /// Requests a complete response in an encoding that the edge can decode.

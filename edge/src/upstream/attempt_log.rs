@@ -67,7 +67,9 @@ impl AttemptLog {
 /// The value of a span's `error.type`.
 const fn error_type(error: UpstreamError) -> &'static str {
     match error {
-        UpstreamError::NoAddress | UpstreamError::Unreachable => "connect_failure",
+        UpstreamError::NoAddress | UpstreamError::Unreachable | UpstreamError::Shortage => {
+            "connect_failure"
+        }
         UpstreamError::Timeout | UpstreamError::Deadline => "timeout",
         UpstreamError::BodyTimeout | UpstreamError::BodyTooLong | UpstreamError::BodyAborted => {
             "request_body"

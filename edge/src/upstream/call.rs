@@ -2,11 +2,13 @@
 
 use std::cell::Cell;
 use std::hash::{Hash as _, Hasher as _};
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use siphasher::sip::SipHasher13;
+use tollgate_runtime::share::CallerId;
+use tollgate_runtime::stream::subscriber_prefix;
 
 use super::{Logins, Service};
 use crate::framing::InterimSender;
@@ -38,6 +40,8 @@ pub(crate) struct Call<'a> {
 /// The sender of a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Caller<'a> {
+    /// Whose shares the request uses.
+    pub(crate) id: CallerId,
     pub(crate) address: Option<IpAddr>,
     /// The authenticated user, or else the application.
     pub(crate) subject: Option<&'a Arc<str>>,
@@ -113,12 +117,9 @@ impl Caller<'_> {
     /// client owns a whole IPv6 /64.
     fn identity(&self) -> u64 {
         let mut hasher = SipHasher13::new();
-        match (self.subject, self.address.map(|address| address.to_canonical())) {
-            (Some(subject), _) => subject.hash(&mut hasher),
-            (None, Some(IpAddr::V6(address))) => {
-                (Ipv6Addr::to_bits(address) >> 64).hash(&mut hasher);
-            }
-            (None, address) => address.hash(&mut hasher),
+        match self.subject {
+            Some(subject) => subject.hash(&mut hasher),
+            None => self.address.map(subscriber_prefix).hash(&mut hasher),
         }
         hasher.finish()
     }
@@ -136,8 +137,9 @@ mod tests {
     #[test]
     fn callers_differ_by_subject_or_network() {
         let (ann, bob) = ("ann".into(), "bob".into());
-        let identity =
-            |subject, address: &str| Caller { address: address.parse().ok(), subject }.identity();
+        let identity = |subject, address: &str| {
+            Caller { address: address.parse().ok(), subject, ..Caller::default() }.identity()
+        };
         assert_eq!(identity(None, "2001:db8::1"), identity(None, "2001:db8::2"));
         assert_ne!(identity(None, "2001:db8::1"), identity(None, "2001:db8:1::1"));
         assert_ne!(identity(None, "::ffff:192.0.2.1"), identity(None, "::ffff:192.0.2.2"));

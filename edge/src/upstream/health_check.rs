@@ -84,10 +84,17 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
         streaks
             .retain(|address, _| members.endpoints.iter().any(|one| one.addr.address == *address));
         let probes = members.endpoints.iter().map(|endpoint| async move {
-            let response = timeout(check.timeout, probe(service, endpoint, check)).await;
-            (endpoint, response.unwrap_or_else(|_| Err("the health check timed out".to_owned())))
+            let checked = async {
+                match transport::open(&endpoint.addr, service.tls.as_ref()).await {
+                    Ok(stream) => Some(probe(stream, service, endpoint, check).await),
+                    Err(error) if transport::is_own_shortage(&endpoint.addr, &error) => None,
+                    Err(error) => Some(Err(text(error))),
+                }
+            };
+            let late = |_| Some(Err("the health check timed out".to_owned()));
+            Some((endpoint, timeout(check.timeout, checked).await.unwrap_or_else(late)?))
         });
-        for (endpoint, response) in join_all(probes).await {
+        for (endpoint, response) in join_all(probes).await.into_iter().flatten() {
             let is_healthy = response.is_ok();
             let count = streaks.entry(Arc::clone(&endpoint.addr.address)).or_default();
             let was_healthy = !endpoint.is_down.load(Relaxed);
@@ -122,9 +129,13 @@ async fn run_checks(service: &Service, clock: &dyn Clock) {
 ///
 /// # Errors
 /// A readable description of the failure.
-async fn probe(service: &Service, endpoint: &Endpoint, check: &HealthCheck) -> Result<(), String> {
+async fn probe(
+    stream: transport::Transport,
+    service: &Service,
+    endpoint: &Endpoint,
+    check: &HealthCheck,
+) -> Result<(), String> {
     let kind = &check.kind;
-    let stream = transport::open(&endpoint.addr, service.tls.as_ref()).await.map_err(text)?;
     let (method, path, body) = match kind {
         HealthCheckKind::Tcp => return Ok(()),
         HealthCheckKind::Http(path, _) => (Method::GET, &**path, Bytes::new()),

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{Outcome, Permit};
+use tollgate_runtime::share;
 
 use super::breaker_permit::{BreakerPermit, HasBreaker as _};
-use super::concurrency_limit::ConcurrencySlot;
 use super::endpoint::Endpoint;
 use super::load_balancer::Pick;
 use super::pool::SharedClock;
@@ -41,7 +41,7 @@ pub(super) struct InFlightGuard {
     pub(super) is_awaited: bool,
     /// Whether other callers would wait much longer for the response.
     pub(super) has_short_timeout: bool,
-    slot: Option<ConcurrencySlot>,
+    slot: Option<share::Permit>,
 }
 
 /// The failure of a first attempt, which the breaker learns of when the retries are over.
@@ -56,7 +56,7 @@ pub(super) struct DeferredFailure {
 impl InFlightGuard {
     pub(super) fn new(
         pick: &Pick,
-        slot: Option<ConcurrencySlot>,
+        slot: Option<share::Permit>,
         clock: SharedClock,
         now: Monotonic,
     ) -> Self {
@@ -160,7 +160,7 @@ impl InFlightGuard {
     }
 
     /// Takes the concurrency slot for the next attempt.
-    pub(super) fn take_slot(&mut self) -> Option<ConcurrencySlot> {
+    pub(super) fn take_slot(&mut self) -> Option<share::Permit> {
         self.slot.take()
     }
 

@@ -18,7 +18,6 @@ use super::http1::Http1Connection;
 use super::pool::{Pool, Reuse};
 use super::{
     Attempt, Call, ReplayBody, RequestHead, UpgradeResponse, Upload, UpstreamBody, Upstreams,
-    connect, send_http2,
 };
 use crate::protocol::Protocol;
 
@@ -101,7 +100,7 @@ impl Upstreams {
         let call = attempt.call;
         let login = self.login(call, attempt.endpoint, head);
         let (result, was_reused) = if call.service.protocol == Protocol::Http2 {
-            send_http2(&login.pool, attempt, head, body).await
+            self.send_http2(&login.pool, attempt, head, body).await
         } else {
             let mut conn = match self.private_connection(call, &login, attempt.reuse).await {
                 Ok(conn) => conn,
@@ -158,7 +157,7 @@ impl Upstreams {
         let conn = match login.pool.take(self.clock.monotonic()) {
             Some(conn) if reuse == Reuse::Any => conn,
             // A later request may upgrade it, so it has a tunnel's timeouts.
-            _ => Http1Connection::new(connect(call.service, &login.endpoint).await?, true),
+            _ => Http1Connection::new(self.connect(call, &login.endpoint).await?, true),
         };
         call.note_connected();
         Ok(conn)

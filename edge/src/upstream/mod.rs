@@ -11,7 +11,6 @@ mod breaker_permit;
 mod call;
 mod circuit_breaker;
 mod classify;
-mod concurrency_limit;
 mod discovery;
 mod dns;
 mod early_response;
@@ -20,6 +19,7 @@ mod endpoint_handle;
 mod health_check;
 mod http1;
 mod http2;
+mod idle_timer;
 mod in_flight;
 mod latency;
 mod load_balancer;
@@ -58,6 +58,7 @@ use http_body::Body as _;
 use tokio::time::timeout;
 use tollgate_core::time::{Clock, Monotonic};
 use tollgate_runtime::boxed::out_of_line;
+use tollgate_runtime::share;
 
 use self::attempt_error::AttemptError;
 pub(crate) use self::attempt_error::cause;
@@ -66,7 +67,6 @@ pub(crate) use self::breaker_permit::{BreakerPermit, HasBreaker};
 pub(crate) use self::call::{Call, Caller, TimeoutSource, is_much_shorter};
 pub(crate) use self::circuit_breaker::CircuitBreaker;
 pub(crate) use self::classify::{NotCounted, is_grpc_server_error};
-pub(crate) use self::concurrency_limit::ConcurrencySlot;
 pub(crate) use self::discovery::refresh as refresh_addresses;
 use self::endpoint::Endpoint;
 pub use self::endpoint_handle::EndpointHandle;
@@ -85,12 +85,18 @@ pub use self::route_breaker::RouteBreaker;
 pub(crate) use self::route_breaker::RouteCircuit;
 pub use self::service::{EndpointStatus, Service, UpstreamTls};
 pub use self::stand_in::{NoResponse, StandIn};
+use self::transport::Socket;
 pub(crate) use self::tunnel::{Tunnel, UpgradeResponse};
+use crate::pools::EdgePools;
 use crate::protocol::Protocol;
 
 /// Connections of one core to all upstreams.
 pub(crate) struct Upstreams {
     pools: Rc<Pools>,
+    /// The descriptors of all cores' connections.
+    descriptors: share::Pool,
+    /// The memory of responses that wait for their clients.
+    buffers: share::Pool,
     /// The state of `next_random`.
     counter: Cell<u64>,
     clock: Arc<dyn Clock>,
@@ -114,6 +120,8 @@ pub(crate) enum UpstreamError {
     BreakerOpen(Duration),
     /// The concurrency limit is reached.
     Overflow,
+    /// The edge itself is short of descriptors or memory. Another endpoint would not help.
+    Shortage,
     /// DNS says that none of the service's names has an address.
     NoAddress,
     /// No endpoint takes connections.
@@ -203,9 +211,15 @@ struct Attempt<'a> {
 }
 
 impl Upstreams {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        let pools = Rc::new(Pools::new(Arc::clone(&clock)));
-        Self { pools, counter: Cell::default(), clock, stand_in: None }
+    pub(crate) fn new(clock: Arc<dyn Clock>, shared: &EdgePools) -> Self {
+        Self {
+            pools: Rc::new(Pools::new(Arc::clone(&clock), shared.idle_max)),
+            descriptors: shared.upstream_connections.clone(),
+            buffers: shared.buffers.clone(),
+            counter: Cell::default(),
+            clock,
+            stand_in: None,
+        }
     }
 
     pub(crate) fn clock(&self) -> SharedClock {
@@ -214,9 +228,14 @@ impl Upstreams {
 
     /// Another handle to the same connections, for a task of its own.
     pub(crate) fn fork(&self) -> Self {
-        let counter = Cell::new(self.next_random());
-        let stand_in = self.stand_in.clone();
-        Self { pools: Rc::clone(&self.pools), counter, clock: Arc::clone(&self.clock), stand_in }
+        Self {
+            pools: Rc::clone(&self.pools),
+            descriptors: self.descriptors.clone(),
+            buffers: self.buffers.clone(),
+            counter: Cell::new(self.next_random()),
+            clock: Arc::clone(&self.clock),
+            stand_in: self.stand_in.clone(),
+        }
     }
 
     /// Sends a request to one endpoint on a pooled or new connection; also returns whether it was
@@ -233,13 +252,13 @@ impl Upstreams {
         }
         let pool = self.pools.get(endpoint, call.service.idle_max);
         if call.service.protocol == Protocol::Http2 {
-            return out_of_line(|| send_http2(&pool, &attempt, head, body)).await;
+            return out_of_line(|| self.send_http2(&pool, &attempt, head, body)).await;
         }
         let mut conn = match (reuse == Reuse::Any).then(|| pool.take(attempt.started)).flatten() {
             Some(conn) => conn,
-            None => match out_of_line(|| connect(call.service, endpoint)).await {
-                Ok(transport) => {
-                    let mut conn = Http1Connection::new(transport, false);
+            None => match out_of_line(|| self.connect(call, endpoint)).await {
+                Ok(socket) => {
+                    let mut conn = Http1Connection::new(socket, false);
                     conn.expires_at = call.service.connection_expiry(attempt.started);
                     conn
                 }
@@ -251,40 +270,46 @@ impl Upstreams {
         let was_reused = conn.was_reused();
         (conn.send(head, body, pool, call.interim).await, was_reused)
     }
-}
 
-async fn send_http2(
-    pool: &Pool,
-    attempt: &Attempt<'_>,
-    head: &RequestHead,
-    body: ReplayBody,
-) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
-    let Attempt { call, endpoint, reuse, .. } = *attempt;
-    let is_fresh = |used| pool.is_fresh(used, attempt.started);
-    let expiry = |now| {
-        if logins::logs_in(&head.headers) { NEVER } else { call.service.connection_expiry(now) }
-    };
-    match pool.http2.take(reuse, is_fresh, expiry, || connect(call.service, endpoint)).await {
-        Ok(stream) => {
-            call.note_connected();
-            stream.send(head.to_http2(body, attempt), call.interim).await
+    async fn send_http2(
+        &self,
+        pool: &Pool,
+        attempt: &Attempt<'_>,
+        head: &RequestHead,
+        body: ReplayBody,
+    ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
+        let Attempt { call, endpoint, reuse, .. } = *attempt;
+        let is_fresh = |used| pool.is_fresh(used, attempt.started);
+        let expiry = |now| {
+            if logins::logs_in(&head.headers) { NEVER } else { call.service.connection_expiry(now) }
+        };
+        match pool.http2.take(reuse, is_fresh, expiry, || self.connect(call, endpoint)).await {
+            Ok(stream) => {
+                call.note_connected();
+                let unread = self.buffers.permit(call.caller.id);
+                stream.send(head.to_http2(body, attempt), call.interim, unread).await
+            }
+            Err(error) => (Err(error), false),
         }
-        Err(error) => (Err(error), false),
     }
-}
 
-async fn connect(
-    service: &Service,
-    endpoint: &Endpoint,
-) -> Result<transport::Transport, AttemptError> {
-    let open = transport::open(&endpoint.addr, service.tls.as_ref());
-    match timeout(service.connect_timeout, open).await {
-        Ok(Ok(stream)) => Ok(stream),
-        Ok(Err(error)) => Err(AttemptError::unconnected(UpstreamError::Unreachable, &error)),
-        Err(_) => {
-            let error =
-                io::Error::new(io::ErrorKind::TimedOut, "timed out connecting to the endpoint");
-            Err(AttemptError::unconnected(UpstreamError::Timeout, &error))
+    async fn connect(&self, call: &Call<'_>, endpoint: &Endpoint) -> Result<Socket, AttemptError> {
+        let descriptor = self.descriptors.take(call.caller.id, 1).map_err(|_| {
+            let error = io::Error::other("the descriptors for upstream connections are short");
+            AttemptError::unconnected(UpstreamError::Shortage, &error)
+        })?;
+        let open = transport::open(&endpoint.addr, call.service.tls.as_ref());
+        match timeout(call.service.connect_timeout, open).await {
+            Ok(Ok(transport)) => Ok(Socket { transport, descriptor }),
+            Ok(Err(error)) if transport::is_own_shortage(&endpoint.addr, &error) => {
+                Err(AttemptError::unconnected(UpstreamError::Shortage, &error))
+            }
+            Ok(Err(error)) => Err(AttemptError::unconnected(UpstreamError::Unreachable, &error)),
+            Err(_) => {
+                let error =
+                    io::Error::new(io::ErrorKind::TimedOut, "timed out connecting to the endpoint");
+                Err(AttemptError::unconnected(UpstreamError::Timeout, &error))
+            }
         }
     }
 }

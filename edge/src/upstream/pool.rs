@@ -43,6 +43,7 @@ pub(super) struct Pools {
     sweeper: RefCell<JoinSet<()>>,
     /// Connections over HTTP/2 that were opened so far.
     opened: Rc<Cell<u64>>,
+    idle: Rc<IdleSlots>,
     clock: SharedClock,
 }
 
@@ -50,15 +51,34 @@ type PoolEntry = (sync::Weak<Endpoint>, Rc<Pool>);
 
 /// The connections to one endpoint.
 #[derive(Debug)]
-#[expect(clippy::vec_box, reason = "they come in boxes, and go in them")]
 pub(super) struct Pool {
     /// Used LIFO, so that the others can expire.
-    http1: RefCell<Vec<Box<Http1Connection>>>,
+    http1: RefCell<Vec<IdleConnection>>,
     http1_max: usize,
+    idle: Rc<IdleSlots>,
     pub(super) http2: Http2Pool,
     /// The idle timeout.
     idle_max: Cell<Duration>,
     clock: SharedClock,
+}
+
+/// Bounds the idle connections of all of a core's pools: each holds a reference to `count`.
+#[derive(Debug)]
+struct IdleSlots {
+    count: Rc<()>,
+    max: usize,
+}
+
+#[derive(Debug)]
+struct IdleConnection {
+    conn: Box<Http1Connection>,
+    _slot: Rc<()>,
+}
+
+impl IdleSlots {
+    fn is_full(&self) -> bool {
+        Rc::strong_count(&self.count) > self.max
+    }
 }
 
 /// One core's handle to the clock. Every request clones it, and cores would contend for the count
@@ -79,9 +99,16 @@ impl SharedClock {
 tollgate_core::partial_debug!(SharedClock, "Clocked");
 
 impl Pools {
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        let (all, sweeper, opened) = Default::default();
-        Self { all, private: RefCell::default(), sweeper, opened, clock: SharedClock::new(clock) }
+    /// Pools that keep at most `idle_max` idle connections together.
+    pub(super) fn new(clock: Arc<dyn Clock>, idle_max: usize) -> Self {
+        Self {
+            all: RefCell::default(),
+            private: RefCell::default(),
+            sweeper: RefCell::default(),
+            opened: Rc::default(),
+            idle: Rc::new(IdleSlots { count: Rc::default(), max: idle_max }),
+            clock: SharedClock::new(clock),
+        }
     }
 
     pub(super) const fn clock(&self) -> &SharedClock {
@@ -121,6 +148,7 @@ impl Pools {
         Rc::new(Pool {
             http1: RefCell::default(),
             http1_max,
+            idle: Rc::clone(&self.idle),
             http2: Http2Pool::new(Rc::clone(&self.opened), self.clock.clone()),
             idle_max: Cell::new(idle_max),
             clock: self.clock.clone(),
@@ -147,7 +175,7 @@ impl Pool {
     /// Takes a usable connection, and drops those that are aged, closed or about to be closed.
     pub(super) fn take(&self, now: Monotonic) -> Option<Box<Http1Connection>> {
         loop {
-            let mut conn = self.http1.borrow_mut().pop()?;
+            let mut conn = self.http1.borrow_mut().pop()?.conn;
             let is_fresh = self.is_fresh(conn.last_used, now) && conn.is_within_keep_alive(now);
             if is_fresh && now < conn.expires_at && conn.is_ready() {
                 return Some(conn);
@@ -159,8 +187,8 @@ impl Pool {
     pub(super) fn put(&self, mut conn: Box<Http1Connection>) {
         conn.last_used = self.clock.now();
         let mut http1 = self.http1.borrow_mut();
-        if http1.len() < self.http1_max && !self.idle_max.get().is_zero() {
-            http1.push(conn);
+        if http1.len() < self.http1_max && !self.idle_max.get().is_zero() && !self.idle.is_full() {
+            http1.push(IdleConnection { conn, _slot: Rc::clone(&self.idle.count) });
         }
     }
 
@@ -171,7 +199,13 @@ impl Pool {
 
     fn sweep(&self, now: Monotonic) {
         let mut http1 = self.http1.borrow_mut();
-        let idle = http1.iter().take_while(|conn| !self.is_fresh(conn.last_used, now)).count();
+        // Otherwise the remains of a flood would keep other endpoints from reusing any connection.
+        let is_crowded = self.idle.is_full();
+        let is_unwanted = |it: &&IdleConnection| {
+            let used = it.conn.last_used;
+            !self.is_fresh(used, now) || is_crowded && now.since(used) >= SWEEP
+        };
+        let idle = http1.iter().take_while(is_unwanted).count();
         http1.drain(..idle);
         self.http2.sweep(now, |used| self.is_fresh(used, now));
     }

@@ -14,12 +14,13 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 use tollgate_core::time::{Clock, Monotonic};
-use tollgate_runtime::poll_timer::PollTimer;
 
 use super::UpstreamError;
+use super::idle_timer::IdleTimer;
 use super::size_limit::SizeLimit;
 use crate::client_body::{ClientBody, UploadError};
 use crate::framing::PollFrame;
+use crate::request_shares::{PieceCounter, RequestShares};
 
 /// Bytes of a body buffered for retries.
 const REPLAY_BYTES_MAX: usize = 64 * 1024;
@@ -45,6 +46,7 @@ struct Source {
     /// Why the body ended early.
     error: Option<UploadError>,
     timer: Option<IdleTimer>,
+    counter: Option<PieceCounter>,
     /// The task waiting for the end of the body.
     waker: Option<Waker>,
     /// The task that sends the rest, after an early response.
@@ -56,16 +58,6 @@ struct Source {
 /// Marks an upload as being sent by a task of its own.
 #[derive(Debug)]
 struct ContinuationGuard(Upload);
-
-/// Tracks the client's idle time.
-struct IdleTimer {
-    clock: Arc<dyn Clock>,
-    /// Since when it has sent nothing.
-    since: Option<Monotonic>,
-    /// The idle timeout; `None` if the connection enforces it or the stream may be idle.
-    max: Option<Duration>,
-    alarm: Option<PollTimer>,
-}
 
 /// One attempt's view of the body.
 #[derive(Debug)]
@@ -82,17 +74,17 @@ impl Upload {
         max: u64,
         clock: &Arc<dyn Clock>,
         timeout: Option<Duration>,
+        shares: &RequestShares,
     ) -> Self {
         if incoming.is_end_stream() {
             return Self(None);
         }
-        let clock = Arc::clone(clock);
-        let timer = IdleTimer { clock, since: None, max: timeout, alarm: None };
         let size = incoming.size_hint();
         Self::with(Source {
             incoming: Some(incoming),
             limit: SizeLimit::new(max),
-            timer: Some(timer),
+            timer: Some(IdleTimer::new(clock, timeout)),
+            counter: Some(shares.piece_counter()),
             ..Source::new(size, Vec::new())
         })
     }
@@ -162,6 +154,7 @@ impl Upload {
             UploadError::TooLong => UpstreamError::BodyTooLong,
             UploadError::Aborted => UpstreamError::BodyAborted,
             UploadError::Timeout => UpstreamError::BodyTimeout,
+            UploadError::Shortage => UpstreamError::Shortage,
         })
     }
 
@@ -265,6 +258,7 @@ impl Source {
             is_sent: false,
             error: None,
             timer: None,
+            counter: None,
             waker: None,
             task: None,
             held: None,
@@ -294,13 +288,19 @@ impl Source {
             Some(Err(error)) => return self.fail(error),
             None => None,
         };
-        let Some(data) = data else {
+        let Some(mut data) = data else {
             self.end();
             return Poll::Ready(None);
         };
         self.received += data.len() as u64;
         if let Err(error) = self.limit.check(&data, self.received) {
             return self.fail(error);
+        }
+        if PieceCounter::counts(self.received)
+            && let Some(counter) = &self.counter
+        {
+            let Ok(counted) = counter.count(data) else { return self.fail(UploadError::Shortage) };
+            data = counted;
         }
         self.is_replayable &= is_read_ahead || self.received <= REPLAY_BYTES_MAX as u64;
         if self.is_replayable || self.received <= self.kept_max {
@@ -328,27 +328,6 @@ impl Source {
         self.error = Some(error);
         self.waker.take().into_iter().for_each(Waker::wake);
         Poll::Ready(Some(Err(error)))
-    }
-}
-
-impl IdleTimer {
-    /// Whether the client has been idle too long. Reads the clock only while waiting.
-    fn is_expired(&mut self, cx: &mut Context<'_>, is_pending: bool) -> bool {
-        if !is_pending {
-            self.since = None;
-            return false;
-        }
-        let since = *self.since.get_or_insert_with(|| self.clock.monotonic());
-        let Some(max) = self.max else { return false };
-        let alarm = self.alarm.get_or_insert_with(|| PollTimer::after(max));
-        while alarm.poll_elapsed(cx) {
-            let left = max.saturating_sub(self.clock.monotonic().since(since));
-            if left.is_zero() {
-                return true;
-            }
-            alarm.reset_after(left);
-        }
-        false
     }
 }
 

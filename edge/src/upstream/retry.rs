@@ -186,7 +186,7 @@ impl Upstreams {
         let service = call.service;
         let mut started = self.clock.monotonic();
         service.live().budget.deposit();
-        let mut slot = service.acquire_slot().map_err(|_| UpstreamError::Overflow)?;
+        let mut slot = service.acquire_slot(call.caller.id).map_err(|_| UpstreamError::Overflow)?;
         let mut state = RetryState::new(call, head, started);
         loop {
             let pick = self.choose(call, head, &state.failures, attempts, started)?;
@@ -257,6 +257,13 @@ impl Upstreams {
         let (call, now, delivery) = (attempt.call, attempt.now, error.delivery);
         if let Some(failed) = upload.error() {
             state.failures.last = failed;
+            attempts.reached_upstream |=
+                failed == UpstreamError::Shortage && delivery == Delivery::Unknown;
+            return RetryAction::Stop;
+        }
+        if error.failed == UpstreamError::Shortage {
+            state.failures.last = error.failed;
+            attempts.cause = Some(error.cause);
             return RetryAction::Stop;
         }
         // Neither a stale pooled connection nor giving up on a slow client is the endpoint's

@@ -1,8 +1,8 @@
 //! An upstream service: its settings, its endpoints and their runtime state.
 
 use std::fmt::Debug;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{BreakerConfig, HalfOpen, OutlierDetection, State};
 use tollgate_runtime::backoff;
+use tollgate_runtime::share::{CallerId, Permit, Pool, ShortageError};
 
 use super::attempt_error::AttemptError;
-use super::concurrency_limit::ConcurrencySlot;
 use super::endpoint::{Endpoint, EndpointAddr};
 use super::health_check::HealthCheck;
 use super::load_balancer::Balance;
@@ -108,9 +108,9 @@ pub(super) struct ServiceState {
     members: ArcSwap<EndpointSet>,
     pub(super) budget: SharedRetryBudget,
     /// Requests in flight, counted only if limited.
-    requests: Arc<AtomicU32>,
+    requests: Arc<OnceLock<Pool>>,
     /// Copies of requests in flight, if the service is a mirror.
-    copies: Arc<AtomicU32>,
+    copies: Arc<OnceLock<Pool>>,
 }
 
 /// An endpoint's current status.
@@ -192,15 +192,15 @@ impl Service {
         self.connection_age_max.map_or(NEVER, |age| now.plus(backoff::around(age)))
     }
 
-    /// Takes a concurrency slot; an error if none is free.
-    pub(super) fn acquire_slot(&self) -> Result<Option<ConcurrencySlot>, OverflowError> {
+    /// Takes one of the caller's share of the slots, if the service has `max_requests`.
+    pub(super) fn acquire_slot(&self, caller: CallerId) -> Result<Option<Permit>, ShortageError> {
         let Some(max) = self.requests_max else { return Ok(None) };
-        ConcurrencySlot::try_acquire(&self.live().requests, max).map(Some).ok_or(OverflowError)
+        take_slot(&self.live().requests, caller, max).map(Some)
     }
 
-    /// Takes the slot of a mirrored request, if fewer than `max` are in flight.
-    pub(crate) fn mirror_slot(&self, max: u32) -> Option<ConcurrencySlot> {
-        ConcurrencySlot::try_acquire(&self.live().copies, max)
+    /// Takes the slot of a mirrored request, of which `max` may be in flight.
+    pub(crate) fn mirror_slot(&self, caller: CallerId, max: u32) -> Option<Permit> {
+        take_slot(&self.live().copies, caller, max).ok()
     }
 
     /// The endpoint that a request's affinity cookie names.
@@ -251,9 +251,11 @@ impl Service {
     }
 }
 
-/// The concurrency limit is reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct OverflowError;
+/// Few services have such a bound, so the pool is made for its first request. It outlives a reload,
+/// which may change the bound.
+fn take_slot(pool: &OnceLock<Pool>, caller: CallerId, max: u32) -> Result<Permit, ShortageError> {
+    pool.get_or_init(|| Pool::new(0)).with_capacity(max as usize).take(caller, 1)
+}
 
 impl ServiceState {
     fn new(service: &Service, previous: Option<&Service>) -> Self {

@@ -1,7 +1,7 @@
 //! Opens upstream connections, in cleartext or with TLS.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, SocketAddrV4};
 
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -9,6 +9,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::either::Either;
 use tollgate_runtime::connect;
 use tollgate_runtime::dns::{self, Name, OnNotFound};
+use tollgate_runtime::share::Permit;
 
 use super::endpoint::EndpointAddr;
 use super::service::UpstreamTls;
@@ -22,6 +23,17 @@ type Layered = TlsStream<TcpStream>;
 /// Tests also have simulated connections.
 #[cfg(test)]
 type Layered = Either<TlsStream<TcpStream>, tokio::io::DuplexStream>;
+
+/// A connection for requests, with its part of the edge's descriptors.
+pub(super) struct Socket {
+    pub(super) transport: Transport,
+    pub(super) descriptor: Permit,
+}
+
+/// Whether [`open`] has failed for a reason that says nothing about the endpoint.
+pub(super) fn is_own_shortage(addr: &EndpointAddr, error: &io::Error) -> bool {
+    connect::is_own_shortage(error, addr.address.parse::<SocketAddrV4>().is_ok())
+}
 
 /// Connects to a server.
 pub(super) async fn open(addr: &EndpointAddr, tls: Option<&UpstreamTls>) -> io::Result<Transport> {

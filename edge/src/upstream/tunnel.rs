@@ -14,6 +14,7 @@ use tokio::io::{AsyncWriteExt as _, copy, copy_bidirectional, split};
 use tokio::time::timeout;
 use tollgate_core::traffic::Outcome;
 use tollgate_runtime::io_timeout::TimeoutStream;
+use tollgate_runtime::share::Permit;
 
 use super::attempt_error::{AttemptError, Delivery};
 use super::blame::{Finished, Waiting};
@@ -26,7 +27,6 @@ use super::timeouts::Deadlines;
 use super::transport::Transport;
 use super::{
     AttemptLog, Call, RequestHead, TimeoutSource, Upload, UpstreamBody, UpstreamError, Upstreams,
-    connect,
 };
 use crate::meter::Meter;
 
@@ -40,6 +40,7 @@ pub(crate) struct UpgradedStream {
     pub(super) stream: TimeoutStream<Transport>,
     /// Bytes already read from the upstream.
     pub(super) buffered: Bytes,
+    pub(super) descriptor: Permit,
 }
 
 /// The upstream's response to an upgrade request.
@@ -76,6 +77,8 @@ pub(crate) struct Tunnel {
     pub(crate) upstream: UpgradedStream,
     /// Keeps the request's slots until the tunnel ends.
     pub(crate) meter: Option<Rc<Meter>>,
+    /// The request's share of the connections.
+    pub(crate) connections: Option<Permit>,
     pub(crate) is_websocket: bool,
 }
 
@@ -84,7 +87,8 @@ impl Tunnel {
     pub(crate) async fn run(self) -> io::Result<()> {
         // Declared first, so that it is dropped after the upstream's connection.
         let meter = self.meter;
-        let UpgradedStream { mut stream, buffered } = self.upstream;
+        let _connections = self.connections;
+        let UpgradedStream { mut stream, buffered, descriptor: _descriptor } = self.upstream;
         let client: Upgraded = self.client.await.map_err(io::Error::other)?;
         let mut client = TokioIo::new(client);
         client.write_all(&buffered).await?;
@@ -151,6 +155,10 @@ impl Upstreams {
                     guard.report(result.outcome(&pick.endpoint), None, false, now);
                     return Ok(result);
                 }
+                Err(error) if error.failed == UpstreamError::Shortage => {
+                    attempts.cause = Some(error.cause);
+                    return Err(error.failed);
+                }
                 Err(error) => error,
             };
             if (Finished { call, head, guard: &mut guard, now }).on_error(&mut error, &deadlines) {
@@ -177,7 +185,7 @@ impl Upstreams {
         if super::logins::logs_in(&head.headers) {
             return self.upgrade_private(call, endpoint, head, body).await;
         }
-        let conn = Http1Connection::new(connect(call.service, endpoint).await?, true);
+        let conn = Http1Connection::new(self.connect(call, endpoint).await?, true);
         let pool = self.pools.get(endpoint, call.service.idle_max);
         call.note_connected();
         conn.upgrade(head, body.body(), pool, call.interim).await

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError};
 
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
+use tollgate_core::share::has_room;
 
 use super::{ConnectionState, Origin, Usage};
 use crate::stream::Peer;
@@ -46,15 +47,20 @@ impl Connection {
         }
     }
 
-    /// Replaces the proxy's address by that of the client, as the PROXY protocol reports it.
-    pub fn set_peer(&self, peer: Peer) {
-        let Some(conn) = &self.0 else { return };
+    /// Replaces the proxy's address by that of the client, as the PROXY protocol reports it. Returns
+    /// whether the connection is within that client's share.
+    #[must_use]
+    pub fn set_peer(&self, peer: Peer) -> bool {
+        let Some(conn) = &self.0 else { return true };
         let origin = Origin::from_peer(peer);
-        let mut table = conn.all.table();
-        if let Some(removed) = table.remove(conn.origin(), conn.number) {
-            *conn.peer.lock().unwrap_or_else(PoisonError::into_inner) = peer;
-            table.insert(origin, removed);
-        }
+        let all = &conn.all;
+        let mut table = all.table();
+        let Some(removed) = table.remove(conn.origin(), conn.number) else { return true };
+        let is_within = has_room(all.max, all.counted(conn.listener), table.count(origin) + 1)
+            || all.evict(&mut table, conn.listener, origin);
+        *conn.peer.lock().unwrap_or_else(PoisonError::into_inner) = peer;
+        table.insert(origin, removed);
+        is_within
     }
 
     /// Whether the connection was evicted without ever having had a request.

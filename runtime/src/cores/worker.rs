@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 use super::{BoxServe, NewConnection, Options};
 use crate::events::{self, log};
 use crate::host::Host;
+use crate::memory;
 use crate::time_slice::{self, Owner};
 use crate::wake_batch;
 
@@ -81,6 +82,7 @@ async fn run_core(
 ) {
     // Ends with the core, when no task is left that it could wake.
     TaskTracker::new().spawn_local(time_slice::serve());
+    TaskTracker::new().spawn_local(memory::release_regularly());
     let connections = TaskTracker::new();
     let spawn = |NewConnection { stream, peer, listener, open }: NewConnection| {
         let (Ok(stream), Some(serve)) = (stream.into_tokio(), serve.get(listener)) else { return };

@@ -37,6 +37,11 @@ pub fn open_files_max(hard_limit: Option<u64>) -> Option<u64> {
     hard_limit
 }
 
+/// The limit of `ulimit -m`, if it is set. Linux does not enforce it.
+pub fn resident_bytes_max() -> Option<u64> {
+    rustix::process::getrlimit(rustix::process::Resource::Rss).current
+}
+
 /// Adds to the nice value of the calling thread.
 pub fn lower_thread_priority(niceness: i32) -> io::Result<()> {
     rustix::process::nice(niceness)?;

@@ -45,6 +45,11 @@ pub fn open_files_max(hard_limit: Option<u64>) -> Option<u64> {
     Some(kernel.unwrap_or(OPEN_MAX).min(hard_limit.unwrap_or(u64::MAX)))
 }
 
+/// Returns no limit, because `ulimit -m` bounds the address space.
+pub fn resident_bytes_max() -> Option<u64> {
+    None
+}
+
 /// Does nothing, because `nice` would slow the whole process.
 pub fn lower_thread_priority(_niceness: i32) -> io::Result<()> {
     Ok(())

@@ -2,7 +2,7 @@
 //!
 //! A core adds its lines to a buffer of its own, which the writer takes four times a second, or
 //! after each megabyte. No request waits for a disk. Where the disk is slower than the clients,
-//! lines are lost and counted.
+//! lines are lost and counted, first those of the caller that has the most.
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -16,6 +16,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tollgate_config::LogTarget;
 use tollgate_core::escape;
+use tollgate_runtime::share::{CallerId, Pool};
 use tollgate_telemetry::metrics;
 
 use crate::events::{self, log};
@@ -40,9 +41,16 @@ pub(super) struct AccessLog {
 
 #[derive(Default)]
 struct Shared {
-    cores: Mutex<Vec<Arc<Mutex<Vec<u8>>>>>,
+    cores: Mutex<Vec<Arc<Mutex<Lines>>>>,
     requests: Mutex<Requests>,
     wakeup: Condvar,
+}
+
+/// The lines of one core that the writer has not taken.
+struct Lines {
+    text: Vec<u8>,
+    /// The callers' shares of the bytes beyond [`FLUSH_BYTES`], which only a slow writer leaves.
+    backlog: Pool,
 }
 
 /// What the writer is asked to do.
@@ -58,7 +66,7 @@ pub(super) struct LogHandle(Arc<Shared>);
 
 /// The buffer of one core.
 pub(super) struct CoreBuffer {
-    lines: Arc<Mutex<Vec<u8>>>,
+    lines: Arc<Mutex<Lines>>,
     shared: Arc<Shared>,
 }
 
@@ -110,30 +118,35 @@ impl Shared {
                 *buffer = Vec::new();
             }
             buffer.clear();
-            mem::swap(&mut *core.lock(), buffer);
+            let mut lines = core.lock();
+            mem::swap(&mut lines.text, buffer);
+            lines.backlog.clear();
         }
     }
 }
 
 impl LogHandle {
     pub(super) fn core_buffer(&self) -> CoreBuffer {
-        let lines = Arc::default();
+        let backlog = Pool::new(BUFFER_BYTES_MAX - FLUSH_BYTES);
+        let lines = Arc::new(Mutex::new(Lines { text: Vec::new(), backlog }));
         self.0.cores.lock().push(Arc::clone(&lines));
         CoreBuffer { lines, shared: Arc::clone(&self.0) }
     }
 }
 
 impl CoreBuffer {
-    /// Adds the line that `write` appends.
-    pub(super) fn add(&self, write: impl FnOnce(&mut Vec<u8>)) {
-        let mut lines = self.lines.lock();
-        let before = lines.len();
-        if before >= BUFFER_BYTES_MAX {
-            return metrics::count_lost_lines(1);
-        }
-        write(&mut lines);
-        lines.push(b'\n');
-        if before < FLUSH_BYTES && lines.len() >= FLUSH_BYTES {
+    /// Adds the line that `write` appends. `caller` is asked only while the writer is behind.
+    pub(super) fn add(&self, caller: impl FnOnce() -> CallerId, write: impl FnOnce(&mut Vec<u8>)) {
+        let Lines { text, backlog } = &mut *self.lines.lock();
+        let before = text.len();
+        write(text);
+        text.push(b'\n');
+        if before >= FLUSH_BYTES {
+            if backlog.spend(caller(), text.len() - before).is_err() {
+                text.truncate(before);
+                metrics::count_lost_lines(1);
+            }
+        } else if text.len() >= FLUSH_BYTES {
             self.shared.requests.lock().flush = true;
             self.shared.wakeup.notify_all();
         }
@@ -253,111 +266,5 @@ fn append(path: &Path, max: Option<u32>) -> io::Result<File> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::fs;
-
-    use super::*;
-    use crate::json_line::JsonObject;
-
-    fn add(buffer: &CoreBuffer, key: &'static str, value: &str) {
-        buffer.add(|out| JsonObject::write(out, |line| line.add(key, value)));
-    }
-
-    #[test]
-    fn busy_core_gets_an_early_flush() {
-        let handle = LogHandle(Arc::default());
-        let (core, line, mut buffers) = (handle.core_buffer(), "x".repeat(1_024), Vec::new());
-        for _ in 0..3 {
-            (0..FLUSH_BYTES / line.len()).for_each(|_| add(&core, "path", &line));
-            assert!(handle.0.requests.lock().flush);
-            assert!(!handle.0.wait(Duration::from_secs(3_600)));
-            handle.0.swap(&mut buffers);
-            assert_eq!(buffers[0].len(), FLUSH_BYTES / line.len() * (line.len() + 12));
-        }
-    }
-
-    /// Records each write, and takes only `free` bytes.
-    struct Disk {
-        writes: Vec<String>,
-        free: usize,
-    }
-
-    impl Write for Disk {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            let count = bytes.len().min(self.free);
-            self.free -= count;
-            self.writes.push(String::from_utf8_lossy(&bytes[..count]).into_owned());
-            Ok(count)
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn full_disk_spoils_only_the_line_that_it_cuts() {
-        let (mut disk, mut is_mid_line) = (Disk { writes: Vec::new(), free: 6 }, false);
-        let mut rest = &b"one\ntwo\nthree\n"[..];
-        write_lines(&mut disk, &mut rest, usize::MAX, &mut is_mid_line).unwrap_err();
-        assert_eq!(rest, b"o\nthree\n");
-        disk.free = 100;
-        write_lines(&mut disk, &mut &b"four\n"[..], usize::MAX, &mut is_mid_line).unwrap();
-        assert_eq!(disk.writes.concat(), "one\ntw\nfour\n");
-    }
-
-    #[test]
-    fn writes_to_a_pipe_are_short_and_end_with_a_line() {
-        let mut disk = Disk { writes: Vec::new(), free: 100 };
-        write_lines(&mut disk, &mut &b"a\nb\nc\nlonger\nd\n"[..], 5, &mut false).unwrap();
-        assert_eq!(disk.writes, ["a\nb\n", "c\n", "longer\n", "d\n"]);
-    }
-
-    #[test]
-    fn lines_survive_log_rotation() {
-        let dir = tempfile::tempdir().unwrap();
-        let (path, moved) = (dir.path().join("log"), dir.path().join("moved"));
-        let to = LogTarget::File { path: path.clone(), mode: None };
-        let mut sink = Sink::open(to.clone()).unwrap();
-        sink.write(&[b"1\n".to_vec(), b"2\n".to_vec()]);
-        fs::rename(&path, &moved).unwrap();
-        sink.write(&[b"3\n".to_vec()]);
-        assert_eq!(fs::read(&moved).unwrap(), b"1\n2\n");
-        assert_eq!(fs::read(&path).unwrap(), b"3\n");
-        let log = AccessLog::open(&to).unwrap();
-        let cores = [log.handle().core_buffer(), log.handle().core_buffer()];
-        cores.iter().for_each(|core| add(core, "path", "/\n\u{1b}\""));
-        log.shutdown();
-        let lines = fs::read_to_string(&path).unwrap();
-        assert_eq!(lines, "3\n".to_owned() + &"{\"path\":\"/\\n\\u001b\\\"\"}\n".repeat(2));
-    }
-
-    #[test]
-    fn terminal_controls_are_escaped() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("log");
-        let log = AccessLog::open(&LogTarget::File { path: path.clone(), mode: None }).unwrap();
-        add(&log.handle().core_buffer(), "user", "é\u{7f}\u{9b}\u{202e}\u{2029}");
-        log.shutdown();
-        let expected = "{\"user\":\"é\\u007f\\u009b\\u202e\\u2029\"}\n";
-        assert_eq!(fs::read_to_string(&path).unwrap(), expected);
-    }
-
-    #[test]
-    fn mode_restricts_new_and_existing_files() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("log");
-        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o7777;
-        fs::write(&path, "before\n").unwrap();
-        fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        let opened = |mode| Sink::open(LogTarget::File { path: path.clone(), mode }).unwrap();
-        // Without a mode, existing readers keep their access.
-        drop(opened(None));
-        assert_eq!(mode(&path), 0o644);
-        let mut sink = opened(Some(0o640));
-        assert_eq!(mode(&path), 0o640);
-        fs::rename(&path, dir.path().join("moved")).unwrap();
-        sink.write(&[b"after\n".to_vec()]);
-        assert_eq!((fs::read(&path).unwrap(), mode(&path) & !0o640), (b"after\n".to_vec(), 0));
-    }
-}
+#[path = "access_log_tests.rs"]
+mod tests;

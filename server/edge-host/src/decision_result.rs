@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Response;
-use tollgate_auth::Identity;
+use tollgate_auth::{Identity, reasons};
 use tollgate_edge::{Allowed, DecisionRequest, EdgeVerdict, LoggedCaller};
+use tollgate_runtime::share::CallerId;
 use tollgate_service::decide::{Decider, Receipt};
 use tollgate_service::holds::{Holder, Ticket};
 use tollgate_service::snapshot::ActiveConfig;
@@ -72,6 +73,11 @@ impl VerdictBuilder {
             }
             if let Some(receipt) = result.receipt {
                 holds::attach_receipt(&self.decider, receipt, state);
+            }
+            if outcome.as_ref().is_err_and(|denied| denied.reason == reasons::SCREENED.name()) {
+                let named = CallerId::from_names(caller.client, caller.user);
+                let id = named.unwrap_or_else(|| CallerId::from_address(request.client));
+                state.screened.set(Some(id));
             }
             state.delay.set(result.delay);
             state.applied.set(result.applied);

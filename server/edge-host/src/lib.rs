@@ -28,7 +28,8 @@ use ipnet::IpNet;
 use tollgate_auth::{CertificateNames, Fingerprint, encode_certificate};
 use tollgate_config::{EdgeConnectionConfig, EdgeListenerConfig};
 use tollgate_edge::{
-    AcmeChallenges, CertificateHosts, Downstream, Edge, HttpsRedirect, Protocol, Settings,
+    AcmeChallenges, CertificateHosts, Downstream, Edge, EdgeCapacity, EdgePools, HttpsRedirect,
+    Protocol, Settings,
 };
 use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::drain::unless_drained;
@@ -80,6 +81,25 @@ pub struct EdgeListener {
     pub config: EdgeListenerConfig,
 }
 
+/// The edge's threads and descriptors.
+#[derive(Clone, Copy, Debug)]
+pub struct EdgeSize {
+    /// Its cores, and the connections that they accept.
+    pub cores: Options,
+    /// The descriptors for its connections to upstreams.
+    pub upstream_connections: usize,
+}
+
+impl EdgeSize {
+    const fn capacity(self) -> EdgeCapacity {
+        EdgeCapacity {
+            cores: self.cores.count,
+            connections: self.cores.connections_max,
+            upstream_connections: self.upstream_connections,
+        }
+    }
+}
+
 /// The running edge.
 pub struct EdgeServer {
     cores: Cores,
@@ -91,12 +111,14 @@ impl EdgeServer {
     pub fn start(
         all: &[EdgeListener],
         config: &EdgeConnectionConfig,
-        options: Options,
+        size: EdgeSize,
         decider: &Arc<Decider>,
         decided_by: DecidedBy,
         holder: Arc<Holder>,
         draining: &DrainSignal,
     ) -> anyhow::Result<Self> {
+        let options = size.cores;
+        let pools = EdgePools::new(decider.buffers().clone(), size.capacity());
         let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
         let clock = Arc::clone(decider.clock());
@@ -142,7 +164,8 @@ impl EdgeServer {
             let clock = Arc::clone(decider.clock());
             let observer =
                 RequestRecorder::new(&decider, lines.as_ref().map(|it| it.core_buffer()));
-            let edge = Rc::new(Edge::new(decide(), secret, clock, Rc::new(observer)));
+            let edge =
+                Rc::new(Edge::new(decide(), pools.clone(), secret, clock, Rc::new(observer)));
             let serve = |address: &ListenerState| {
                 BoxServe::new(EdgeHandler {
                     edge: Rc::clone(&edge),
@@ -243,8 +266,10 @@ impl Serve for EdgeHandler {
                     Some((trusted, allow_from)) => {
                         let source =
                             proxy_protocol::read_source(&mut stream, peer, trusted).await?;
-                        own.set_peer(source);
-                        allow_from.allows(source).then_some(source)?
+                        if !allow_from.allows(source) || !own.set_peer(source) {
+                            return None;
+                        }
+                        source
                     }
                     None => peer,
                 };

@@ -10,13 +10,13 @@ use http::header::{CONTENT_TYPE, COOKIE, HeaderName, RETRY_AFTER, WWW_AUTHENTICA
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, Authorized, Denial, EDGE_KEY, Headers, NormalizedTarget,
-    REPORTS_END_KEY, ROUTE_KEY, certificate_expiry,
+    AuthRequest, AuthVerdict, Authorized, Denial, EDGE_KEY, Headers, NormalizedTarget, ParsedOnce,
+    REPORTS_END_KEY, ROUTE_KEY, SCREENED_KEY, SCREENING_KEY, certificate_expiry,
 };
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::limit::headers as limit_headers;
 use tollgate_edge::{
-    AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest, RouteTable,
+    AdmissionState, Allowed, Decide, DecisionRequest, EdgeVerdict, OpenRequest, RouteTable, Stage,
 };
 use tollgate_service::authorize::{
     Admitted, AuthzResult, AuthzService, LOGS_LIMITS_KEY, MAY_WAIT_KEY, REFUNDS_KEY,
@@ -134,6 +134,8 @@ pub fn admission_context(state: Option<&AdmissionState>) -> Vec<(&str, String)> 
         (LOGS_LIMITS_KEY, state.is_logged),
         (REPORTS_END_KEY, state.holds),
         (REFUNDS_KEY, state.refunds),
+        (SCREENING_KEY, state.stage == Stage::Screening),
+        (SCREENED_KEY, state.stage == Stage::Screened),
     ];
     let abilities =
         abilities.into_iter().filter(|(_, has)| *has).map(|(key, _)| (key, String::new()));
@@ -169,6 +171,7 @@ pub fn auth_request<'a>(
             path: request.path,
             route_index: request.route.index,
         }),
+        parameters: ParsedOnce::default(),
     }
 }
 

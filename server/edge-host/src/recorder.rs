@@ -44,7 +44,7 @@ impl RequestRecorder {
     #[inline]
     fn log(&self, record: &AccessRecord) {
         if let Some(log) = &self.log {
-            log.add(|out| self.formatter.borrow_mut().write(record, out));
+            log.add(|| record.caller_id(), |out| self.formatter.borrow_mut().write(record, out));
         }
     }
 }

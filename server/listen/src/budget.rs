@@ -2,16 +2,17 @@
 //!
 //! Each message is bounded in bytes and time and each connection in calls, but their product over
 //! all connections is far more than a machine has. So whatever a call keeps while it waits is
-//! counted against one number for all listeners; a call that would exceed it is refused at once. A
-//! call that came whole and is answered at once is never counted and costs nothing here.
+//! counted against one number for all listeners; a call that is beyond its peer's share of
+//! that is refused at once. A call that came whole and is answered at once is never counted and costs nothing here.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use tollgate_runtime::log_throttle::LogThrottle;
+use tollgate_runtime::share::{CallerId, Permit, Pool};
+use tollgate_runtime::stream::Peer;
 use tollgate_telemetry::metrics;
 use tonic::Status;
 
@@ -21,19 +22,21 @@ use crate::events::{self, log};
 /// end-of-stream. A waiting call's fixed overhead covers them.
 const FREE_BODY_BYTES: usize = 4 * 1_024;
 
-/// Bytes that calls in flight may hold; copies share one counter. It lives as long as the process,
-/// so calls need no reference counting.
+/// One caller's access to the bytes that calls in flight may hold. The budget lives as long as the
+/// process, so calls need no reference counting.
 #[derive(Clone, Copy, Debug)]
-pub struct MemoryBudget(&'static Shared);
+pub struct MemoryBudget {
+    shared: &'static Shared,
+    caller: CallerId,
+}
 
 #[derive(Debug)]
 struct Shared {
-    used: AtomicUsize,
-    bytes_max: usize,
+    pool: Pool,
     log_throttle: LogThrottle,
 }
 
-/// The budget is used up.
+/// The caller's share of the budget is used up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "in-flight requests have reached their memory limit; retry later, or raise \
@@ -50,25 +53,30 @@ impl From<BudgetError> for Status {
 impl MemoryBudget {
     /// Creates a budget of `bytes_max` bytes. Call it once per process: it is never freed.
     pub fn new(bytes_max: usize) -> Self {
-        let shared =
-            Shared { used: AtomicUsize::new(0), bytes_max, log_throttle: LogThrottle::default() };
-        Self(Box::leak(Box::new(shared)))
+        let shared = Shared { pool: Pool::new(bytes_max), log_throttle: LogThrottle::default() };
+        Self { shared: Box::leak(Box::new(shared)), caller: CallerId::default() }
     }
 
-    /// Bytes that are held now.
+    /// The same budget, as the calls of this peer use it.
+    #[must_use]
+    pub fn for_peer(self, peer: Peer) -> Self {
+        Self { caller: peer.into(), ..self }
+    }
+
+    /// Bytes that all callers hold now.
     pub fn used(&self) -> usize {
-        self.0.used.load(Ordering::Relaxed)
+        self.shared.pool.used()
     }
 
     /// A permit for zero bytes.
-    pub(crate) const fn empty_permit(&self) -> BudgetPermit {
-        BudgetPermit { budget: *self, bytes: 0 }
+    pub const fn empty_permit(&self) -> BudgetPermit {
+        BudgetPermit { budget: *self, held: None }
     }
 
     /// Takes `bytes` until the result is dropped.
     ///
     /// # Errors
-    /// [`BudgetError`] if fewer are left.
+    /// [`BudgetError`] if they are beyond the caller's share.
     pub fn acquire(&self, bytes: usize) -> Result<BudgetPermit, BudgetError> {
         let mut permit = self.empty_permit();
         permit.grow(bytes)?;
@@ -80,14 +88,14 @@ impl MemoryBudget {
     /// # Errors
     /// [`BudgetError`] if they would not.
     pub fn check_capacity(&self, bytes: usize) -> Result<(), BudgetError> {
-        let fits = self.used().saturating_add(bytes) <= self.0.bytes_max;
+        let fits = self.shared.pool.has_room(self.caller, bytes);
         if fits { Ok(()) } else { Err(self.refuse()) }
     }
 
     /// Throttles the log, because refused callers can retry at once.
     fn refuse(&self) -> BudgetError {
         metrics::count_over_budget();
-        if let Some(number) = self.0.log_throttle.count() {
+        if let Some(number) = self.shared.log_throttle.count() {
             let held = self.used();
             log!(events::NO_ROOM, number, held, "{BudgetError}");
         }
@@ -99,37 +107,36 @@ impl MemoryBudget {
 #[derive(Debug)]
 pub struct BudgetPermit {
     budget: MemoryBudget,
-    bytes: usize,
+    held: Option<Permit>,
 }
 
 impl BudgetPermit {
     /// Takes `bytes` more.
     ///
     /// # Errors
-    /// [`BudgetError`] if fewer are left.
+    /// [`BudgetError`] if they are beyond the caller's share.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), BudgetError> {
-        let Shared { used, bytes_max, .. } = self.budget.0;
-        // Relaxed: the counter guards no other data.
-        let taken = used.try_update(Ordering::Relaxed, Ordering::Relaxed, |held| {
-            held.checked_add(bytes).filter(|sum| sum <= bytes_max)
-        });
-        taken.map_err(|_| self.budget.refuse())?;
-        self.bytes += bytes;
-        Ok(())
+        let MemoryBudget { shared, caller } = self.budget;
+        let held = self.held.get_or_insert_with(|| shared.pool.permit(caller));
+        held.resize(held.amount().saturating_add(bytes)).map_err(|_| self.budget.refuse())
+    }
+
+    /// Counts it for the client of a proxy, instead of the proxy.
+    ///
+    /// # Errors
+    /// [`BudgetError`] if it is beyond that caller's share.
+    pub fn transfer(&mut self, caller: CallerId) -> Result<(), BudgetError> {
+        let Some(held) = &mut self.held else { return Ok(()) };
+        held.transfer(caller).map_err(|_| self.budget.refuse())
     }
 
     /// Releases all bytes.
     pub(crate) fn release(&mut self) {
-        if self.bytes > 0 {
-            self.budget.0.used.fetch_sub(self.bytes, Ordering::Relaxed);
-            self.bytes = 0;
-        }
+        self.held = None;
     }
-}
 
-impl Drop for BudgetPermit {
-    fn drop(&mut self) {
-        self.release();
+    fn bytes(&self) -> usize {
+        self.held.as_ref().map_or(0, Permit::amount)
     }
 }
 
@@ -247,7 +254,7 @@ impl<B> MeteredBody<B> {
         let Some(framing) = &mut self.framing else {
             return self.received;
         };
-        let bytes_max = self.permit.budget.0.bytes_max;
+        let bytes_max = self.permit.budget.shared.pool.capacity();
         if framing.is_stream {
             return framing.feed_stream(data, bytes_max);
         }
@@ -278,12 +285,12 @@ where
         let size = frame.data_ref().map_or(0, |data| this.record(data));
         let counted = size.saturating_sub(FREE_BODY_BYTES);
         if this.framing.as_ref().is_some_and(|framing| framing.is_stream)
-            && counted < this.permit.bytes
+            && counted < this.permit.bytes()
         {
             this.permit.release();
         }
-        if counted > this.permit.bytes && !this.body.is_end_stream() {
-            let grown = this.permit.grow(counted - this.permit.bytes);
+        if counted > this.permit.bytes() && !this.body.is_end_stream() {
+            let grown = this.permit.grow(counted - this.permit.bytes());
             grown.map_err(|error| MeteredError::Exhausted(error.into()))?;
         }
         Poll::Ready(Some(Ok(frame)))

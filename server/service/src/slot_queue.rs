@@ -14,13 +14,15 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tollgate_core::key::Key;
+use tollgate_core::share::has_room;
 use tollgate_core::time::{Clock, Monotonic, saturating_nanos};
 use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::share::{CallerId, Permit, Pool};
 
-/// Waiters of one process.
+/// Requests that wait in one process, for slots or until a token bucket lets them leave.
 const WAITERS_MAX: usize = 4_096;
 
-/// Waiters of one counter, unless it has more slots. One client must not fill the queue.
+/// Waiters of one counter, unless it has more slots. Each caller has a share of them.
 const LINE_LEN_MAX: u64 = 128;
 
 /// The pause before a line's first poll. It finds a slot whose release was on its way.
@@ -29,6 +31,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The waiters of one process.
 pub struct SlotQueue {
     state: Mutex<State>,
+    places: Pool,
     arrivals: AtomicU64,
     pace: Pace,
     clock: Arc<dyn Clock>,
@@ -89,6 +92,8 @@ pub(crate) struct Waiter<'a> {
     queue: &'a SlotQueue,
     /// The request's number in the order of arrival.
     number: u64,
+    /// Grows to one while the request waits.
+    place: Permit,
     /// Sorted by rank. The request waits in the last one.
     lines: Vec<Demand>,
 }
@@ -108,6 +113,7 @@ struct Line {
 }
 
 struct Entry {
+    caller: CallerId,
     slots: u64,
     is_called: bool,
     wake: Arc<Notify>,
@@ -122,8 +128,19 @@ enum Role {
 
 impl SlotQueue {
     pub(crate) fn new(pace: Pace, clock: Arc<dyn Clock>) -> Self {
-        let (state, arrivals, shutdown) = Default::default();
-        Self { state, arrivals, pace, clock, shutdown }
+        Self {
+            state: Mutex::default(),
+            places: Pool::new(WAITERS_MAX),
+            arrivals: AtomicU64::new(0),
+            pace,
+            clock,
+            shutdown: OnceLock::new(),
+        }
+    }
+
+    /// The places of all requests that wait in this process.
+    pub(crate) const fn places(&self) -> &Pool {
+        &self.places
     }
 
     /// Ends all waits in time for a process that exits `drain_timeout` after `draining` has fired.
@@ -133,10 +150,11 @@ impl SlotQueue {
     }
 
     /// Numbers a request, which does not wait yet.
-    pub(crate) fn arrive(&self) -> Waiter<'_> {
+    pub(crate) fn arrive(&self, caller: CallerId) -> Waiter<'_> {
         Waiter {
             queue: self,
             number: self.arrivals.fetch_add(1, Ordering::Relaxed),
+            place: self.places.permit(caller),
             lines: Vec::new(),
         }
     }
@@ -221,11 +239,11 @@ impl Waiter<'_> {
             self.leave();
         }
         let is_new = self.line() != Some(id);
+        let caller = self.place.caller();
         let State { lines, waiters } = &mut *self.queue.state.lock();
         if is_new {
-            let len = lines.get(&id).map_or(0, |line| line.entries.len()) as u64;
-            if self.lines.is_empty() && *waiters >= WAITERS_MAX || len >= LINE_LEN_MAX.max(id.limit)
-            {
+            let has_room = lines.get(&id).is_none_or(|line| line.has_room(caller, id.limit));
+            if !has_room || self.place.resize(1).is_err() {
                 return false;
             }
             *waiters += usize::from(self.lines.is_empty());
@@ -233,7 +251,8 @@ impl Waiter<'_> {
         }
         let since = self.queue.clock.monotonic();
         let line = lines.entry(id).or_insert(Line { entries: BTreeMap::new(), spare: 0, since });
-        line.entries.insert(self.number, Entry { slots, is_called: false, wake: Arc::default() });
+        line.entries
+            .insert(self.number, Entry { caller, slots, is_called: false, wake: Arc::default() });
         line.spare = 0;
         true
     }
@@ -282,6 +301,15 @@ impl Drop for Waiter<'_> {
 }
 
 impl Line {
+    /// Whether the line of a counter with so many slots takes one more request of this caller.
+    fn has_room(&self, caller: CallerId, slots: u64) -> bool {
+        let capacity = usize::try_from(LINE_LEN_MAX.max(slots)).unwrap_or(usize::MAX);
+        let len = self.entries.len() + 1;
+        // Counting takes a pass over the line, and matters only if that is nearly full.
+        let own = || self.entries.values().filter(|it| it.caller == caller).count() + 1;
+        has_room(capacity, len, len) || has_room(capacity, len, own())
+    }
+
     fn has_older(&self, number: u64) -> bool {
         self.entries.range(..number).next().is_some()
     }

@@ -25,7 +25,7 @@ fn demand(key: u64, slots: u64) -> Demand {
 }
 
 fn line_up<'a>(queue: &'a SlotQueue, slots: &[u64]) -> Vec<Waiter<'a>> {
-    let mut all: Vec<_> = slots.iter().map(|_| queue.arrive()).collect();
+    let mut all: Vec<_> = slots.iter().map(|_| queue.arrive(CallerId::default())).collect();
     // Their first tries may end in any order.
     for (waiter, slots) in all.iter_mut().zip(slots).rev() {
         assert!(waiter.join(demand(0, *slots)));
@@ -52,7 +52,7 @@ fn oldest_waiters_that_fit_are_called() {
 fn newcomers_get_only_spare_slots() {
     let (queue, _) = queue();
     let all = line_up(&queue, &[2]);
-    let yields = |demand| queue.arrive().must_yield(demand);
+    let yields = |demand| queue.arrive(CallerId::default()).must_yield(demand);
     let larger_quota = Demand { line: LineId { limit: 11, ..demand(0, 1).line }, ..demand(0, 1) };
     assert_eq!([demand(0, 1), demand(1, 1), larger_quota].map(yields), [true, false, false]);
     call(&all, 4);
@@ -69,16 +69,19 @@ fn failed_try_keeps_its_position() {
 }
 
 #[test]
-fn lines_and_their_sum_are_bounded() {
+fn callers_share_lines_and_their_sum() {
     let (queue, _) = queue();
-    let join = |key| {
-        let mut waiter = queue.arrive();
+    let join = |client, key| {
+        let mut waiter = queue.arrive(CallerId::from_names(Some(client), None).unwrap());
         waiter.join(demand(key, 1)).then_some(waiter)
     };
-    let line: Vec<_> = std::iter::from_fn(|| join(0)).collect();
-    let others: Vec<_> = (1..).map_while(join).collect();
-    assert_eq!([line.len(), others.len()], [128, WAITERS_MAX - 128]);
-    drop((line, others));
+    let line: Vec<_> = std::iter::from_fn(|| join("greedy", 0)).collect();
+    let others: Vec<_> = (1..).map_while(|key| join("greedy", key)).collect();
+    assert_eq!([line.len(), others.len()], [112, 3_584 - 112]);
+    let neighbours: Vec<_> = std::iter::from_fn(|| join("neighbour", 0)).collect();
+    assert_eq!(neighbours.len(), 11);
+    drop((line, others, neighbours));
+    assert_eq!(queue.places.used(), 0);
     assert_eq!((queue.waiters(), queue.state.lock().lines.len()), (0, 0));
 }
 
@@ -86,7 +89,8 @@ fn lines_and_their_sum_are_bounded() {
 async fn polls_stay_within_their_budget() {
     for (lines, each, polls_max) in [(1, 100, 41), (4_000, 1, 2_000)] {
         let ((queue, clock), polls) = (queue(), Cell::new(0));
-        let mut all: Vec<_> = (0..lines * each).map(|at| (queue.arrive(), at % lines)).collect();
+        let mut all: Vec<_> =
+            (0..lines * each).map(|at| (queue.arrive(CallerId::default()), at % lines)).collect();
         all.iter_mut().for_each(|(waiter, key)| assert!(waiter.join(demand(*key, 1))));
         clock.advance(SECOND * 2);
         let poll = || ready(0).inspect(|_| polls.set(polls.get() + 1));

@@ -1,8 +1,8 @@
-//! Raises the file descriptor limit and divides it among the listeners.
+//! Raises the file descriptor limit and divides it among all that spends descriptors.
 //!
-//! Each connection takes a descriptor. If callers took them all, file reads and probes would fail
-//! and the node would be restarted for being busy. So each listener has a share, and the admin
-//! share is reserved.
+//! If callers took them all, file reads, Raft and probes would fail, and the node would be restarted
+//! for being busy. So what the node needs itself is set aside first. Each listener and the edge's
+//! upstream connections get a part of the rest, and never open more.
 
 use tollgate_runtime::files;
 
@@ -20,10 +20,21 @@ const HTTP_MAX: usize = 1_000;
 /// Descriptors of a runtime: its poll, its wake-up and what signals need.
 const FDS_PER_RUNTIME: usize = 8;
 
+/// The memory that each connection of the edge needs, as twice the default length of a head.
+const EDGE_CONNECTION_BYTES: usize = 64 << 10;
+
 /// Descriptors of everything else: standard streams, listeners, the admin socket's own bound of
-/// connections, watches, files that are being read, and connections that are refused or give way to
-/// others.
+/// connections, watches, the data directory, and files that are being read.
 const FDS_RESERVED: usize = 112;
+
+/// Descriptors of the calls to issuers, session services, webhooks and nodes, and of health checks.
+const FDS_OF_CALLS: usize = 64;
+
+/// Descriptors of a member: the bound of its peer port, and its own connections to its peers.
+const FDS_OF_PEERS: usize = 128 + 32;
+
+/// An extra 1/N of a listener's connections may be closing for newcomers.
+const CLOSING_DIVISOR: usize = 16;
 
 /// The least that a listener is given, however few there are.
 const SHARE_MIN: usize = 4;
@@ -31,15 +42,16 @@ const SHARE_MIN: usize = 4;
 /// Fewer connections than this deserve a warning. The common limit of 1,024 files gives more.
 const USABLE_MIN: usize = 100;
 
-/// The listeners besides admin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ListenerSet {
-    /// The decide and http listeners.
-    Callers,
-    /// An edge, too.
-    Both,
-    /// A standalone edge.
-    Edge,
+/// What spends a process's descriptors, besides the admin listener.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FdUsers {
+    pub(super) runtimes: usize,
+    pub(super) has_decide: bool,
+    pub(super) has_http: bool,
+    pub(super) has_edge: bool,
+    pub(super) has_peers: bool,
+    /// The memory that the process may use.
+    pub(super) memory_bytes: usize,
 }
 
 /// Connections that each listener may have open; none where there is no such listener.
@@ -48,17 +60,19 @@ pub(super) struct FdShares {
     pub(super) decide: usize,
     pub(super) http: usize,
     pub(super) admin: usize,
-    /// Each takes another descriptor to its upstream.
     pub(super) edge: usize,
+    /// The edge's connections to its upstreams.
+    pub(super) upstream: usize,
 }
 
 impl FdShares {
-    /// Raises the soft limit to the hard one, for a process with `runtimes`, and shares it.
-    pub(super) fn allocate(runtimes: usize, listeners: ListenerSet) -> Self {
+    /// Raises the soft limit to the hard one, and shares it.
+    pub(super) fn allocate(users: FdUsers) -> Self {
         let files = files::raise();
-        let shares = Self::divide(files, runtimes, listeners);
-        let Self { decide, http, admin, edge } = shares;
-        if shares == Self::divide(usize::MAX, runtimes, listeners) {
+        let shares = Self::divide(files, users);
+        let Self { decide, http, admin, edge, upstream } = shares;
+        let ample = Self::divide(usize::MAX, users);
+        if shares == (Self { upstream, ..ample }) {
             log!(
                 events::FILES_SHARED,
                 files,
@@ -66,6 +80,7 @@ impl FdShares {
                 http,
                 admin,
                 edge,
+                upstream,
                 "set the listeners' connection limits"
             );
         } else if shares.is_too_small() {
@@ -76,6 +91,7 @@ impl FdShares {
                 http,
                 admin,
                 edge,
+                upstream,
                 "the open file limit is too low: the listeners accept very few connections; raise \
                  `ulimit -Hn`, or `LimitNOFILE` under systemd"
             );
@@ -87,6 +103,7 @@ impl FdShares {
                 http,
                 admin,
                 edge,
+                upstream,
                 "the open file limit caps the number of connections; raise `ulimit -Hn` to allow \
                  more"
             );
@@ -99,27 +116,33 @@ impl FdShares {
         self.decide.max(self.edge) < USABLE_MIN
     }
 
-    /// Of `files` descriptors, what is not needed otherwise: eight parts for decide, one for http
-    /// and one for admin. An edge takes six of the eight, half of them for its upstreams; alone, it
-    /// takes eight.
-    fn divide(files: usize, runtimes: usize, listeners: ListenerSet) -> Self {
-        let needed = FDS_RESERVED.saturating_add(runtimes.saturating_mul(FDS_PER_RUNTIME));
-        let tenth = files.saturating_sub(needed) / 10;
-        let (decide, http, edge) = match listeners {
-            ListenerSet::Callers => (8, 1, 0),
-            ListenerSet::Both => (2, 1, 3),
-            ListenerSet::Edge => (0, 0, 4),
-        };
-        let share = |tenths: usize, max: usize| match tenths {
-            0 => 0,
-            _ => tenth.saturating_mul(tenths).clamp(SHARE_MIN, max),
-        };
-        Self {
-            edge: share(edge, EDGE_MAX),
-            decide: share(decide, DECIDE_MAX),
-            http: share(http, HTTP_MAX),
-            admin: share(1, HTTP_MAX),
+    /// Of the descriptors that the node does not need itself, admin and http get a tenth each, and
+    /// decide eight, or two beside an edge. The edge gets all that is left: four ninths for its
+    /// clients, and the rest for its upstreams, of whose connections some are idle.
+    fn divide(files: usize, users: FdUsers) -> Self {
+        let spare = files.saturating_sub(users.reserved());
+        let usable = spare - spare / (CLOSING_DIVISOR + 1);
+        let share = |tenths: usize, max: usize| (usable / 10 * tenths).clamp(SHARE_MIN, max);
+        let decide_tenths = if users.has_edge { 2 } else { 8 };
+        let decide = if users.has_decide { share(decide_tenths, DECIDE_MAX) } else { 0 };
+        let http = if users.has_http { share(1, HTTP_MAX) } else { 0 };
+        let admin = share(1, HTTP_MAX);
+        if !users.has_edge {
+            return Self { decide, http, admin, edge: 0, upstream: 0 };
         }
+        let left = usable.saturating_sub(decide + http + admin);
+        let edge_max = EDGE_MAX.min(users.memory_bytes / EDGE_CONNECTION_BYTES);
+        let edge = (left / 9 * 4).min(edge_max).max(SHARE_MIN);
+        let upstream = left.saturating_sub(edge).clamp(2 * SHARE_MIN, 4 * EDGE_MAX);
+        Self { decide, http, admin, edge, upstream }
+    }
+}
+
+impl FdUsers {
+    /// The descriptors that no caller can take.
+    const fn reserved(self) -> usize {
+        let peers = if self.has_peers { FDS_OF_PEERS } else { 0 };
+        FDS_RESERVED + FDS_OF_CALLS + peers + self.runtimes * FDS_PER_RUNTIME
     }
 }
 
@@ -127,37 +150,53 @@ impl FdShares {
 mod tests {
     use super::*;
 
+    const ALL: FdUsers = FdUsers {
+        runtimes: 9,
+        has_decide: true,
+        has_http: true,
+        has_edge: true,
+        has_peers: true,
+        memory_bytes: 16 << 30,
+    };
+    const CALLERS: FdUsers = FdUsers { has_edge: false, ..ALL };
+    const EDGE: FdUsers = FdUsers { has_decide: false, has_http: false, has_peers: false, ..ALL };
+
     #[test]
     fn ample_descriptors_give_maximum_shares() {
-        let plenty = FdShares { decide: 10_000, http: 1_000, admin: 1_000, edge: 0 };
-        assert_eq!(FdShares::divide(usize::MAX, 4, ListenerSet::Callers), plenty);
-        assert_eq!(FdShares::divide(1 << 20, 64, ListenerSet::Callers), plenty);
-        let with_edge = FdShares { edge: 100_000, ..plenty };
-        assert_eq!(FdShares::divide(1 << 20, 64, ListenerSet::Both), with_edge);
-        let alone = FdShares { decide: 0, http: 0, ..with_edge };
-        assert_eq!(FdShares::divide(1 << 20, 64, ListenerSet::Edge), alone);
+        let plenty = FdShares { decide: 10_000, http: 1_000, admin: 1_000, edge: 0, upstream: 0 };
+        assert_eq!(FdShares::divide(usize::MAX, CALLERS), plenty);
+        let with_edge = FdShares { edge: 100_000, upstream: 400_000, ..plenty };
+        assert_eq!(FdShares::divide(1 << 20, ALL), with_edge);
+        assert_eq!(FdShares::divide(1 << 20, EDGE), FdShares { decide: 0, http: 0, ..with_edge });
+    }
+
+    #[test]
+    fn little_memory_bounds_the_edges_connections() {
+        assert_eq!(
+            FdShares::divide(1 << 20, FdUsers { memory_bytes: 512 << 20, ..EDGE }).edge,
+            8_192
+        );
     }
 
     #[test]
     fn only_unusable_limits_are_too_small() {
-        for listeners in [ListenerSet::Callers, ListenerSet::Both, ListenerSet::Edge] {
-            assert!(FdShares::divide(200, 4, listeners).is_too_small());
-            assert!(!FdShares::divide(1_024, 36, listeners).is_too_small());
+        for users in [CALLERS, ALL, EDGE] {
+            assert!(FdShares::divide(200, users).is_too_small());
+            assert!(!FdShares::divide(1_024, users).is_too_small());
         }
     }
 
     #[test]
-    fn shares_fit_and_include_admin() {
-        for (files, runtimes) in [(256, 4), (1_024, 5), (1_024, 36), (4_096, 8), (65_536, 68)] {
-            for listeners in [ListenerSet::Callers, ListenerSet::Both, ListenerSet::Edge] {
-                let shares = FdShares::divide(files, runtimes, listeners);
-                let FdShares { decide, http, admin, edge } = shares;
-                let needed = FDS_RESERVED + runtimes * FDS_PER_RUNTIME;
-                assert!(decide + http + admin + 2 * edge + needed <= files, "{files}: {shares:?}");
-                assert!(admin >= SHARE_MIN);
+    fn shares_leave_the_node_its_own() {
+        for (files, runtimes) in [(512, 4), (1_024, 5), (1_024, 36), (4_096, 8), (65_536, 68)] {
+            for users in [CALLERS, ALL, EDGE].map(|users| FdUsers { runtimes, ..users }) {
+                let shares = FdShares::divide(files, users);
+                let FdShares { decide, http, admin, edge, upstream } = shares;
+                let accepted = decide + http + admin + edge;
+                let spent = accepted + accepted / CLOSING_DIVISOR + upstream;
+                assert!(spent + users.reserved() <= files, "{files}: {shares:?}");
+                assert!(admin >= SHARE_MIN && upstream >= edge);
             }
         }
-        let least = FdShares { decide: SHARE_MIN, http: SHARE_MIN, admin: SHARE_MIN, edge: 0 };
-        assert_eq!(FdShares::divide(10, 4, ListenerSet::Callers), least);
     }
 }

@@ -9,6 +9,7 @@ use tollgate_admin::listener::{Admin, AdminConnections};
 use tollgate_admin::{Api, ClusterAdmin, SocketServer};
 use tollgate_admin_api::socket::AdminSocket;
 use tollgate_config::Config;
+use tollgate_edge_host::EdgeSize;
 use tollgate_edge_host::{DecidedBy, HolderThread};
 use tollgate_listen::budget::MemoryBudget;
 use tollgate_listen::state::HealthState;
@@ -274,10 +275,11 @@ fn start_edge(
         return Ok(None);
     }
     let options = options("edge", config.node.worker_count(), parts.shares.edge);
+    let cores = Options { drain_max: config.node.drain_timeout, ..options };
     let server = tollgate_edge_host::EdgeServer::start(
         edges,
         &config.listeners.edge_connection,
-        Options { drain_max: config.node.drain_timeout, ..options },
+        EdgeSize { cores, upstream_connections: parts.shares.upstream },
         &parts.decider,
         parts.decided_by.clone(),
         Arc::clone(&holds.holder),

@@ -53,7 +53,7 @@ use tollgate_telemetry::metrics;
 use self::access::open_access;
 use self::decider::Counters;
 use self::early_exit::EarlyExit;
-use self::fd_limits::{FdShares, ListenerSet};
+use self::fd_limits::{FdShares, FdUsers};
 use self::hot_restart::InheritedSockets;
 use self::rollouts::RolloutRole;
 use self::route_sync::RouteSync;
@@ -248,12 +248,16 @@ fn auth_sources(
 
 /// How the listeners of this process divide its open files.
 fn shares(config: &Config, role: Role) -> FdShares {
-    let listeners = match (role, config.listeners.edge) {
-        (Role::Edge { .. }, _) => ListenerSet::Edge,
-        (_, Some(_)) => ListenerSet::Both,
-        (_, None) => ListenerSet::Callers,
-    };
-    FdShares::allocate(listeners::runtimes(config), listeners)
+    let is_edge = matches!(role, Role::Edge { .. });
+    let at = &config.listeners;
+    FdShares::allocate(FdUsers {
+        runtimes: listeners::runtimes(config),
+        has_decide: !is_edge && (at.decide.is_some() || at.decide_socket.is_some()),
+        has_http: !is_edge && at.http.is_some(),
+        has_edge: is_edge || at.edge.is_some(),
+        has_peers: matches!(role, Role::Node) && config.cluster.is_some(),
+        memory_bytes: tollgate_runtime::memory::limit(),
+    })
 }
 
 /// The API keys and revocations: an agent caches those of its nodes.

@@ -26,6 +26,7 @@ use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio_util::io::poll_read_buf;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::io_timeout::{IoTimeouts, TimeoutStream};
+use tollgate_runtime::share::Permit;
 
 pub use self::decoder::{Decoded, ResponseDecoder};
 pub(super) use self::decoder::{INTERIM_MAX, MANY_INTERIM};
@@ -34,7 +35,7 @@ pub use self::head::ResponseError;
 use super::attempt_error::{AttemptError, Delivery, cause};
 use super::pool::{NEVER, Pool};
 use super::response_body::UpstreamBody;
-use super::transport::Transport;
+use super::transport::{Socket, Transport};
 use super::tunnel::{UpgradeResponse, UpgradedStream};
 use super::{ReplayBody, RequestHead, UpstreamError};
 use crate::client_body::UploadError;
@@ -72,6 +73,7 @@ pub(super) enum Http1Error {
 /// A connection for one request at a time. Boxed, because it is large and moves often.
 pub(super) struct Http1Connection {
     stream: TimeoutStream<Transport>,
+    descriptor: Permit,
     encoder: RequestEncoder,
     /// Why the request cannot be completed. What the server has sent until then still counts.
     request_error: Option<Http1Error>,
@@ -92,10 +94,11 @@ pub(super) struct Http1Connection {
 
 impl Http1Connection {
     /// A connection for normal requests, or for an upgrade.
-    pub(super) fn new(transport: Transport, is_upgrade: bool) -> Box<Self> {
+    pub(super) fn new(socket: Socket, is_upgrade: bool) -> Box<Self> {
         let timeouts = if is_upgrade { TUNNEL_TIMEOUTS } else { REQUEST_TIMEOUTS };
         Box::new(Self {
-            stream: TimeoutStream::new(transport, timeouts),
+            stream: TimeoutStream::new(socket.transport, timeouts),
+            descriptor: socket.descriptor,
             encoder: RequestEncoder::default(),
             request_error: None,
             body_error: None,
@@ -211,7 +214,8 @@ impl Http1Connection {
         if !self.encoder.is_complete() {
             return Err(AttemptError::broken("the endpoint switched protocols during the request"));
         }
-        let upgraded = UpgradedStream { stream: self.stream, buffered: self.buffer.freeze() };
+        let Self { stream, buffer, descriptor, .. } = *self;
+        let upgraded = UpgradedStream { stream, buffered: buffer.freeze(), descriptor };
         Ok(UpgradeResponse::Accepted(response, upgraded))
     }
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use crate::upstream::transport::Transport;
+
 /// The interval between pings while requests are in flight: 5 minutes and a margin.
 const PING_INTERVAL: Duration = Duration::from_secs(330);
 
@@ -43,13 +45,13 @@ pub(super) struct ResponseWait<'a> {
 
 /// Has the kernel close the connection if the peer's host acknowledges neither data nor TCP
 /// keepalive probes for 50 s. No server counts those probes.
-pub(super) fn set_user_timeout(transport: &super::Transport) -> std::io::Result<()> {
+pub(super) fn set_user_timeout(transport: &Transport) -> std::io::Result<()> {
     let tcp = match transport {
-        super::Transport::Left(tcp) => tcp,
+        Transport::Left(tcp) => tcp,
         #[cfg(not(test))]
-        super::Transport::Right(tls) => tls.get_ref().0,
+        Transport::Right(tls) => tls.get_ref().0,
         #[cfg(test)]
-        super::Transport::Right(_) => return Ok(()),
+        Transport::Right(_) => return Ok(()),
     };
     tollgate_runtime::os::set_tcp_user_timeout(tcp, Duration::from_secs(50))
 }

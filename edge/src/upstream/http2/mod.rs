@@ -20,6 +20,7 @@ use tokio::sync::Mutex;
 use tokio_util::task::TaskTracker;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::io_timeout::TimeoutStream;
+use tollgate_runtime::share::Permit;
 
 use self::keepalive::Keepalive;
 use self::stream::StreamError;
@@ -27,7 +28,7 @@ use super::attempt_error::{AttemptError, Delivery, cause};
 use super::http1::REQUEST_TIMEOUTS;
 use super::pool::{Reuse, SharedClock};
 use super::response_body::UpstreamBody;
-use super::transport::Transport;
+use super::transport::Socket;
 use super::{ReplayBody, UpstreamError};
 use crate::events::{self, log};
 use crate::framing::{DATA_FRAME_BUDGET, InterimSender, MergingStream, OpenBodies};
@@ -162,7 +163,7 @@ impl Http2Pool {
     }
 
     /// Reserves a stream, calling `open` if a new connection is needed.
-    pub(super) async fn take<O: Future<Output = Result<Transport, AttemptError>>>(
+    pub(super) async fn take<O: Future<Output = Result<Socket, AttemptError>>>(
         &self,
         reuse: Reuse,
         is_fresh: impl Fn(Monotonic) -> bool,
@@ -188,8 +189,11 @@ impl Http2Pool {
             opened.map_err(|error| AttemptError::unconnected(UpstreamError::Unreachable, &error))
         });
         let (sender, peer) = opened.await.inspect_err(|failure| {
-            let mut failures = self.failures.borrow_mut();
-            *failures = (failures.0 + 1, Some(failure.clone()));
+            // Another waiter may have a share left.
+            if failure.failed != UpstreamError::Shortage {
+                let mut failures = self.failures.borrow_mut();
+                *failures = (failures.0 + 1, Some(failure.clone()));
+            }
         })?;
         let number = self.opened.get() + 1;
         self.opened.set(number);
@@ -221,17 +225,18 @@ impl Http2Pool {
 
 impl StreamGuard {
     /// Sends a request. On failure, the flag tells whether the server closed a previously used
-    /// connection.
+    /// connection. `unread` counts the response's data while it waits for the client.
     pub(super) async fn send(
         self,
         request: Request<ReplayBody>,
         interim: Option<&InterimSender<'_>>,
+        unread: Permit,
     ) -> (Result<Response<UpstreamBody>, AttemptError>, bool) {
         let conn = Rc::clone(&self.0);
         let is_first = !conn.has_request.replace(true);
         let (error, mut delivery) = match conn.sender() {
             Err(error) => (error.into(), Delivery::Unwritten),
-            Ok(sender) => match stream::send(sender, request, self, interim).await {
+            Ok(sender) => match stream::send(sender, request, self, interim, unread).await {
                 Ok(response) => return (Ok(response), true),
                 Err(error) => {
                     let delivery = error.h2().map_or(Delivery::Unknown, delivery);
@@ -284,7 +289,8 @@ fn classify_error(error: &StreamError) -> UpstreamError {
 }
 
 /// Performs the HTTP/2 handshake and starts the connection's task.
-async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<PeerState>)> {
+async fn handshake(socket: Socket) -> io::Result<(SendRequest<Bytes>, Rc<PeerState>)> {
+    let Socket { transport, descriptor } = socket;
     keepalive::set_user_timeout(&transport)?;
     let bodies = Rc::default();
     let stream = TimeoutStream::new(transport, REQUEST_TIMEOUTS);
@@ -305,8 +311,10 @@ async fn handshake(transport: Transport) -> io::Result<(SendRequest<Bytes>, Rc<P
     let state = Rc::clone(&peer);
     // The task ends when the last sender and the last stream are dropped.
     TaskTracker::new().spawn_local(async move {
+        let _descriptor = descriptor;
         let closed = poll_fn(|cx| {
             let polled = Pin::new(&mut connection).poll(cx);
+            state.bodies.count_unread();
             let allowed = u32::try_from(connection.max_concurrent_send_streams());
             state.streams_max.set(allowed.unwrap_or(STREAMS_MAX).min(STREAMS_MAX));
             polled

@@ -10,8 +10,10 @@ use h2::client::SendRequest;
 use h2::{Reason, SendStream};
 use http::{Request, Response};
 use http_body::{Body, SizeHint};
+use tollgate_runtime::share::Permit;
 
 use super::StreamGuard;
+use crate::client_body::UploadError;
 use crate::framing::PollFrame;
 use crate::framing::{Http2Body, InterimSender, poll_window};
 use crate::upstream::early_response::EarlyResponse;
@@ -60,6 +62,7 @@ pub(super) async fn send(
     request: Request<ReplayBody>,
     guard: StreamGuard,
     interim: Option<&InterimSender<'_>>,
+    unread: Permit,
 ) -> Result<Response<UpstreamBody>, StreamError> {
     let (head, body) = request.into_parts();
     let has_body = !body.is_end_stream();
@@ -86,7 +89,7 @@ pub(super) async fn send(
     waiting.finish(result.is_ok());
     let (head, stream) = result?.into_parts();
     let guard = Rc::new(guard);
-    let body = guard.0.peer.bodies.open(stream, &head.headers);
+    let body = guard.0.peer.bodies.open(stream, &head.headers, Some(unread));
     let body = ResponseReader { body, _guard: Rc::clone(&guard) };
     let Some(mut writer) = writer else {
         return Ok(Response::from_parts(head, UpstreamBody::stream(body)));
@@ -143,6 +146,7 @@ impl Body for ResponseReader {
         };
         // RFC 9113 §8.1: `NO_ERROR` may follow only a complete response.
         Poll::Ready(match error.reason() {
+            _ if body.is_dropped() => Some(Err(UploadError::Shortage.into())),
             Some(Reason::NO_ERROR) if body.size_hint().exact() == Some(0) => None,
             Some(Reason::NO_ERROR) => Some(Err(StreamError::Truncated.into())),
             _ => Some(Err(StreamError::Http2(error).into())),

@@ -94,7 +94,7 @@ pub(super) fn simulate<T>(
         let mut service = Service::new("shop", addresses);
         tune(&mut service);
         let clock = Arc::new(VirtualClock(VirtualClock::now()));
-        let upstreams = Upstreams::new(clock.clone());
+        let upstreams = Upstreams::new(clock.clone(), &crate::EdgePools::default());
         scenario(&Simulator { service, servers, upstreams, clock, draws: Cell::default() }).await
     })
 }

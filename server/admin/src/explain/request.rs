@@ -11,7 +11,7 @@ use tollgate_admin_api::view::{
 };
 use tollgate_auth::{
     AuthRequest, AuthVerdict, AuthnResult, CertificateNames, CredentialError, Fingerprint, Headers,
-    Identity, LimitAttribute, PREVIEW_KEY, ROUTE_KEY, Uncounted, reasons,
+    Identity, LimitAttribute, PREVIEW_KEY, ParsedOnce, ROUTE_KEY, Uncounted, reasons,
 };
 use tollgate_core::limit::{NAMED_DOMAIN, Overdraft};
 use tollgate_core::time::Wall;
@@ -49,6 +49,7 @@ pub(crate) async fn explain(decider: &Decider, input: ExplainInput) -> ApiResult
         certificate: input.certificate.as_deref(),
         context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),
         normalized: None,
+        parameters: ParsedOnce::default(),
     };
     let assumed = input.caller.as_ref().map(caller::identity).transpose()?.map(Arc::new);
     let active = decider.active();

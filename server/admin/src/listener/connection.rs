@@ -102,8 +102,9 @@ impl AdminConnections {
     ) -> impl Future<Output = ()> + 'static {
         let (handler, auth) = (self.handler.clone(), Arc::new(auth));
         let watched = Arc::clone(&auth);
-        let (bounds, budget, draining) = (self.http1, self.budget, self.draining.clone());
-        let limits = Arc::new(BodyLimits { bounds, budget, draining });
+        let budget = self.budget.for_peer(peer);
+        let limits =
+            Arc::new(BodyLimits { bounds: self.http1, budget, draining: self.draining.clone() });
         let http2 = Http2Bounds { streams_max: STREAMS_MAX, ..Http2Bounds::default() };
         let calls = CallExecutor::new(budget, http2.wait_max);
         let builder = builder(self.http1, http2, calls.clone());

@@ -78,7 +78,7 @@ pub(super) fn request_edits(
 ) -> BodyEdits {
     let mut body = body_edits(field, raw, path, scope);
     if !raw.exact_names {
-        body.edits.ignore_case();
+        Arc::make_mut(&mut body.edits).ignore_case();
     }
     BodyEdits { checks_shape: !body.passes_non_json, ..body }
 }
@@ -123,7 +123,7 @@ pub(super) fn body_edits(
     };
     let bytes_max = field.key("max_body_size").buffer_size(raw.max_body_size.into()) as u64;
     let passes_non_json = raw.on_non_json == RawNonJson::Pass;
-    BodyEdits { edits, bytes_max, passes_non_json, checks_shape: false }
+    BodyEdits { edits: Arc::new(edits), bytes_max, passes_non_json, checks_shape: false }
 }
 
 /// A JSON pointer without wildcards; `None` if the text is empty.

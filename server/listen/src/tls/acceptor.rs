@@ -197,7 +197,7 @@ impl AcceptorState {
     }
 
     async fn handshake(self: &Arc<Self>, stream: Stream, peer: Peer) -> Option<MaybeTlsStream> {
-        let stream = BudgetedStream::new(stream, self.budget);
+        let stream = BudgetedStream::new(stream, self.budget.for_peer(peer));
         let loaded = self.current.load_full();
         let config = Arc::clone(&loaded.config);
         let handshake = async {

@@ -10,8 +10,8 @@ use http::{HeaderValue, Response};
 use tollgate_config::Config;
 use tollgate_core::response::ResponseSummary;
 use tollgate_edge::{
-    AccessRecord, Completion, Decide, DecisionRequest, Downstream, Edge, EdgeVerdict, NoResponse,
-    RequestObserver, StandIn,
+    AccessRecord, Completion, Decide, DecisionRequest, Downstream, Edge, EdgePools, EdgeVerdict,
+    NoResponse, RequestObserver, StandIn,
 };
 use tollgate_edge_host::{Snapshot, admission_context, auth_request, to_verdict};
 
@@ -58,7 +58,8 @@ impl OfflineEdge {
         let current = Rc::new(Current::default());
         let decide = EdgeJudge { judge: judge.clone(), current: Rc::clone(&current) };
         let clock = Arc::clone(judge.decider.clock());
-        let edge = Edge::new(decide, [0; 16], clock, Rc::clone(&current) as _);
+        let edge =
+            Edge::new(decide, EdgePools::default(), [0; 16], clock, Rc::clone(&current) as _);
         let listeners = [false, true].map(|is_secure| {
             let mut all = config.listeners.edges().map(|(_, settings)| settings);
             let own = all.find(|settings| settings.tls.is_some() == is_secure);

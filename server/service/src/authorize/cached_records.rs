@@ -5,7 +5,7 @@ use tollgate_auth::{AuthRequest, AuthVerdict, Authorized, Authorizer, Denial};
 use tollgate_core::time::Monotonic;
 use tollgate_registry::RecordCache;
 
-use super::{AuthzService, early_denial};
+use super::{AuthzService, early_denial, screening};
 use crate::ledger::NodeClient;
 
 /// Evaluations of one request. An imported key takes two fetches, and a token beside it one more.
@@ -34,7 +34,8 @@ impl AuthzService {
                     continue;
                 }
                 // An anonymous request has lost whatever may be an API key, and needs no record.
-                if !verdict.outcome.as_ref().is_ok_and(|it| it.identity().is_anonymous) {
+                let has_passed = verdict.outcome.is_ok() || screening::has_passed(&verdict);
+                if !has_passed || !verdict.identity.as_ref().is_some_and(|it| it.is_anonymous) {
                     break;
                 }
             }

@@ -2,8 +2,6 @@
 //!
 //! It holds no credentials and no query: only the path and the provider's result.
 
-use std::hash::{BuildHasher as _, RandomState};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,11 +9,11 @@ use tollgate_auth::{AuthRequest, PolicyResult};
 use tollgate_config::authorization::DecisionLog;
 use tollgate_core::limit::headers::{POLICY, RATE_LIMIT};
 use tollgate_core::time::{NANOS_PER_SECOND, Wall};
+use tollgate_runtime::share::{CallerId, Pool};
 
 use super::limit_result::Headers;
-use super::{AuthzResult, DecisionId};
+use super::{AuthzResult, DecisionId, caller_id};
 use crate::events::{self, log};
-use crate::origin::Origin;
 
 /// The most characters logged of an untrusted value.
 const CHARS_MAX: usize = 256;
@@ -23,14 +21,8 @@ const CHARS_MAX: usize = 256;
 /// Delimiters before a possible secret (`;jsessionid=…`, `?key=…`, `#access_token=…`).
 pub(super) const PATH_DELIMITERS: [char; 3] = [';', '?', '#'];
 
-/// The most denials logged per second, so that they cannot flood the log.
-const DENIALS_PER_SECOND: u64 = 100;
-
-/// The share of one [`Origin`], which leaves room for others.
-const DENIALS_PER_ORIGIN: u64 = DENIALS_PER_SECOND / 2;
-
-/// Hash slots for origins; colliding origins share one allowance.
-const SLOTS: usize = 256;
+/// The most denials logged per second, so that they cannot flood the log. Each caller has a share.
+const DENIALS_PER_SECOND: usize = 100;
 
 /// The decision logger of one API.
 #[derive(Clone, Debug)]
@@ -42,26 +34,11 @@ pub(super) struct DecisionLogger {
 #[derive(Debug)]
 struct Shared {
     next: AtomicU64,
-    denials: LineBudget,
-    seeds: RandomState,
-    by_origin: [LineBudget; SLOTS],
+    /// The denials that were logged in `second`.
+    denials: Pool,
+    second: AtomicU64,
     /// Denials suppressed since the last logged line.
     suppressed: AtomicU64,
-}
-
-/// Denials that were logged in one second: `second << 16 | count`.
-#[derive(Debug, Default)]
-struct LineBudget(AtomicU64);
-
-impl LineBudget {
-    /// Counts one more in this second, if there may be one more.
-    fn take(&self, second: u64, max: u64) -> bool {
-        let taken = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| {
-            let count = if last >> 16 == second { last & 0xffff } else { 0 };
-            (count < max).then_some(second << 16 | (count + 1))
-        });
-        taken.is_ok()
-    }
 }
 
 impl DecisionLogger {
@@ -70,9 +47,8 @@ impl DecisionLogger {
         let next = getrandom::u64().unwrap_or_default();
         let shared = Shared {
             next: next.into(),
-            denials: LineBudget::default(),
-            seeds: RandomState::new(),
-            by_origin: std::array::from_fn(|_| LineBudget::default()),
+            denials: Pool::new(DENIALS_PER_SECOND),
+            second: AtomicU64::new(0),
             suppressed: AtomicU64::new(0),
         };
         Self { api, shared: Arc::new(shared) }
@@ -89,10 +65,11 @@ impl DecisionLogger {
         let (mode, now) = (decided.authorization.log, decided.now);
         let is_shadowed =
             verdict.shadow.is_some_and(|judgement: PolicyResult| !judgement.is_allowed());
+        let admit = || self.admit(caller_id(verdict.identity.as_deref(), request), now);
         let is_logged = match (mode, &verdict.outcome) {
             (DecisionLog::All, _) => true,
-            (DecisionLog::Denied, Err(_)) => self.admit(request.source, now),
-            (DecisionLog::Denied, Ok(_)) => is_shadowed && self.admit(request.source, now),
+            (DecisionLog::Denied, Err(_)) => admit(),
+            (DecisionLog::Denied, Ok(_)) => is_shadowed && admit(),
             (DecisionLog::None, _) => false,
         };
         if !is_logged {
@@ -135,12 +112,16 @@ impl DecisionLogger {
     }
 
     /// Whether a denial may be logged; counts it as suppressed otherwise.
-    fn admit(&self, source: Option<IpAddr>, now: Wall) -> bool {
-        let (shared, second) = (&self.shared, now.as_nanos() / NANOS_PER_SECOND);
-        let slot = (shared.seeds.hash_one(source.map(Origin::from)) % SLOTS as u64) as usize;
-        let origin = shared.by_origin.get(slot);
-        let is_admitted = origin.is_none_or(|lines| lines.take(second, DENIALS_PER_ORIGIN))
-            && shared.denials.take(second, DENIALS_PER_SECOND);
+    fn admit(&self, caller: CallerId, now: Wall) -> bool {
+        let shared = &self.shared;
+        let second = now.as_nanos() / NANOS_PER_SECOND;
+        // Cores read the clock a moment apart, so only a step of the clock goes back further.
+        let latest = shared.second.load(Ordering::Relaxed);
+        if second > latest || second + 1 < latest {
+            shared.second.store(second, Ordering::Relaxed);
+            shared.denials.clear();
+        }
+        let is_admitted = shared.denials.spend(caller, 1).is_ok();
         if !is_admitted {
             shared.suppressed.fetch_add(1, Ordering::Relaxed);
         }
@@ -160,6 +141,8 @@ fn truncate(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use std::net::IpAddr;
+
     use tollgate_auth::{Denial, reasons};
     use tollgate_testing::logs::capture_logs;
 
@@ -183,13 +166,13 @@ mod tests {
             log.write(&request, &AuthzResult { now, ..AuthzResult::of(verdict, &authorization) });
         };
         let ((), lines) = capture_logs(|| {
-            (0..60).for_each(|_| deny(1));
+            (0..98).for_each(|_| deny(1));
             deny(2);
         });
-        assert_eq!(lines.len(), 51);
+        assert_eq!(lines.len(), 89);
         assert!(lines.iter().all(|line| line["source"] == "192.0.2.1"), "{}", lines[0]);
         assert!(lines[0].get("suppressed").is_none(), "{}", lines[0]);
-        assert_eq!(lines[50]["suppressed"], 10);
+        assert_eq!(lines[88]["suppressed"], 10);
         assert!(!format!("{lines:?}").contains("hidden"));
     }
 
@@ -197,24 +180,15 @@ mod tests {
     fn one_address_cannot_exhaust_the_log() {
         let log = DecisionLogger::new("tested");
         let now = Wall::from_nanos(5 * NANOS_PER_SECOND);
-        let one = |last: u8| Some(IpAddr::from([192, 0, 2, last]));
-        let lines = |source| (0..1_000).filter(|_| log.admit(source, now)).count();
-        assert_eq!(lines(one(1)) as u64, DENIALS_PER_ORIGIN);
+        let one = |last: u8| CallerId::from_address(Some(IpAddr::from([192, 0, 2, last])));
+        let lines = |caller| (0..1_000).filter(|_| log.admit(caller, now)).count();
+        assert_eq!(lines(one(1)), 88);
         // Other addresses still get lines, up to the total budget.
         let others: usize = (2..=50).map(|last| lines(one(last))).sum();
-        assert_eq!(others as u64, DENIALS_PER_SECOND - DENIALS_PER_ORIGIN);
+        assert!((10..=12).contains(&others), "{others}");
         let suppressed = log.shared.suppressed.load(Ordering::Relaxed);
-        assert_eq!(suppressed, 50 * 1_000 - DENIALS_PER_SECOND);
+        assert_eq!(suppressed as usize, 50 * 1_000 - 88 - others);
         let later = Wall::from_nanos(6 * NANOS_PER_SECOND);
         assert!(log.admit(one(1), later));
-    }
-
-    #[test]
-    fn ipv6_network_shares_one_allowance() {
-        let log = DecisionLogger::new("tested");
-        let now = Wall::from_nanos(5 * NANOS_PER_SECOND);
-        let address = |last: u16| Some(IpAddr::from([0x2001, 0xdb8, 1, 2, 0, 0, 0, last]));
-        let lines = (0..1_000_u16).filter(|last| log.admit(address(*last), now)).count();
-        assert_eq!(lines as u64, DENIALS_PER_ORIGIN);
     }
 }

@@ -9,7 +9,8 @@ use http::HeaderValue;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tollgate_auth::reasons;
 use tollgate_auth::{
-    AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ResponseCost, RouteLimit,
+    AuthRequest, AuthVerdict, Denial, HeaderSource, Headers, Identity, ParsedOnce, ResponseCost,
+    RouteLimit,
 };
 use tollgate_core::address::parse_address;
 use tollgate_core::error_code::ErrorCode;
@@ -52,6 +53,7 @@ pub(crate) fn parse_request(message: CheckRequestView<'_>) -> Result<AuthRequest
         certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context: message.context,
         normalized: None,
+        parameters: ParsedOnce::default(),
     })
 }
 

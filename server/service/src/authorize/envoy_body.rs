@@ -3,15 +3,17 @@
 //! Envoy marks each body that it has buffered as whole or partial, and drops a client's header of
 //! that name. Without the mark, only the request's own headers show that it has no body.
 
-use tollgate_auth::{AuthRequest, EDGE_KEY};
+use std::sync::Arc;
+
+use tollgate_auth::{AuthRequest, Denial, DenialKind, EDGE_KEY, SCREENED_KEY, reasons};
 use tollgate_core::request_body::NO_BODY_KEY;
-use tollgate_edge::{BodyReading, RequestBody};
+use tollgate_edge::{BodyReader, BodyReading, BufferBudget, BufferError, RequestBody};
 use tollgate_proto::authorization::{BodyView, CheckResponseView};
 
 use super::other_proxies::WITHOUT_BODY;
-use super::{AuthzResult, AuthzService, after_delay, response};
+use super::{AuthzResult, AuthzService, after_delay, envoy_denial, response};
 use crate::call_info::CallInfo;
-use crate::snapshot::Authorization;
+use crate::snapshot::{ActiveConfig, Authorization};
 
 const PARTIAL: &str = "x-envoy-auth-partial-body";
 
@@ -24,21 +26,27 @@ const REPLACEMENT: char = '!';
 
 impl AuthzService {
     /// [`Self::check`] for a call of ext_authz. One configuration reads its body and judges it.
-    pub(crate) async fn check_envoy<R>(
+    pub(crate) async fn check_envoy<R: Send>(
         &self,
         sent: AuthRequest<'_>,
         body: BodyView<'_>,
         call: CallInfo,
-        encode: impl FnOnce(&CheckResponseView<'_>) -> R,
+        mut encode: impl FnMut(&CheckResponseView<'_>) -> R + Send,
     ) -> R {
         let (response, delay) = {
             let active = self.decider.active();
             let reading;
             let (mut request, mut content_type) = (sent, None);
-            if !active.authorization.body_readers.is_empty() {
-                reading = read(&active.authorization, &mut request, body);
-                request.context.extend(reading.iter().flat_map(|it| it.entries()));
-                content_type = reading.as_ref().and_then(|it| it.content_type.as_ref());
+            if let Some(reader) = find_reader(&active.authorization, &mut request, body) {
+                let read =
+                    self.read_body(&active, reader, &request, body, call.clone(), &mut encode);
+                reading = match Box::pin(read).await {
+                    Ok(reading) => reading,
+                    Err(denied) => return denied,
+                };
+                request.context.push((SCREENED_KEY, ""));
+                request.context.extend(reading.entries());
+                content_type = reading.content_type.as_ref();
             }
             let (request, version) = (&request, self.route_version(&active, &request));
             let call =
@@ -49,28 +57,68 @@ impl AuthzService {
         };
         after_delay(response, delay).await
     }
+
+    /// Screens the request, and then reads its body. Fails with the response to a denied request.
+    async fn read_body<R: Send>(
+        &self,
+        active: &ActiveConfig,
+        reader: &Arc<BodyReader>,
+        request: &AuthRequest<'_>,
+        sent: BodyView<'_>,
+        call: CallInfo,
+        encode: &mut (impl FnMut(&CheckResponseView<'_>) -> R + Send),
+    ) -> Result<Box<BodyReading>, R> {
+        let mut denied = None;
+        let mut deny =
+            |result: AuthzResult<'_>| denied = Some(response(request, &result, None, &mut *encode));
+        let caller = self.screen(active, request, call, &mut deny).await;
+        if let Some(denied) = denied {
+            return Err(denied);
+        }
+        let buffers = BufferBudget::new(self.decider.buffers(), caller.unwrap_or_default());
+        read(reader, request, sent, &buffers).await.map_err(|_| {
+            self.count_refused(DenialKind::Unavailable);
+            encode(&envoy_denial(&Denial::new(reasons::OVERFLOW)))
+        })
+    }
 }
 
-/// A request without a body only gets a mark in its context, so that it is not routed twice.
-#[inline(never)]
-fn read(
-    authorization: &Authorization,
+/// The reader of a request that has a body. One without only gets a mark in its context, so that it
+/// is not routed twice.
+#[inline]
+fn find_reader<'a>(
+    authorization: &'a Authorization,
     request: &mut AuthRequest<'_>,
     sent: BodyView<'_>,
-) -> Option<Box<BodyReading>> {
-    let bytes = if sent.raw.is_empty() { sent.text.as_bytes() } else { sent.raw };
-    if bytes.is_empty() {
-        if has_no_body(request) && request.context_value(EDGE_KEY).is_none() {
-            request.context.push((NO_BODY_KEY, ""));
-        }
+) -> Option<&'a Arc<BodyReader>> {
+    if authorization.body_readers.is_empty() {
         return None;
     }
-    let reader = authorization.body_reader(request)?;
+    if !sent.raw.is_empty() || !sent.text.is_empty() {
+        return authorization.body_reader(request);
+    }
+    if has_no_body(request) && request.context_value(EDGE_KEY).is_none() {
+        request.context.push((NO_BODY_KEY, ""));
+    }
+    None
+}
+
+async fn read(
+    reader: &Arc<BodyReader>,
+    request: &AuthRequest<'_>,
+    sent: BodyView<'_>,
+    buffers: &BufferBudget,
+) -> Result<Box<BodyReading>, BufferError> {
+    let bytes = if sent.raw.is_empty() { sent.text.as_bytes() } else { sent.raw };
     let is_whole = request.headers.all(PARTIAL).all(|mark| mark == b"false")
         && sent.size <= bytes.len() as i64
         && request.headers.all("content-length").all(|it| length(it) == Some(bytes.len()));
-    let body = if is_whole { RequestBody::Whole(bytes) } else { RequestBody::TooLarge };
-    let mut reading = reader.read(request.method, &request.headers, body);
+    let mut reading = if is_whole {
+        let body = buffers.hold(bytes.to_vec())?;
+        reader.read_buffered(request.method, &request.headers, body).await.0
+    } else {
+        reader.read(request.method, &request.headers, RequestBody::TooLarge)
+    };
     // With `allow_partial_message`, a chunk that ends at Envoy's bound is marked as the whole body.
     // A JSON document shows its own end, but a form could go on.
     let is_form = is_whole && reading.content_type.is_none();
@@ -80,7 +128,7 @@ fn read(
     if sent.raw.is_empty() {
         reading.context.retain(|(_, values)| !values.contains(REPLACEMENT));
     }
-    Some(Box::new(reading))
+    Ok(Box::new(reading))
 }
 
 fn has_no_body(request: &AuthRequest<'_>) -> bool {

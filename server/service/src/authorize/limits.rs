@@ -9,6 +9,7 @@ use std::time::Duration;
 use tollgate_auth::reasons;
 use tollgate_auth::{
     AuthRequest, AuthVerdict, Denial, DenialKind, Identity, LimitInput, ROUTE_KEY, RouteLimit,
+    SCREENED_KEY,
 };
 use tollgate_core::decision::Code;
 use tollgate_core::descriptor::Request;
@@ -202,11 +203,14 @@ impl<'a> RequestLimits<'a> {
         };
         let is_peek = step == Step::FailedPeek;
         let entries = matched.entries();
-        let descriptors = matched.descriptors(&entries, identity, is_peek);
+        // A screened request has paid these limits, and still shows them in its headers.
+        let has_paid =
+            step == Step::BeforeAuth && self.request.context_value(SCREENED_KEY).is_some();
+        let descriptors = matched.descriptors(&entries, identity, is_peek || has_paid);
         let applied = || matched.applied.iter().map(|applied| applied.limit);
         let queues = step == Step::Route && applied().any(RouteLimit::books_hits);
         let may_wait = queues && self.request.context_value(MAY_WAIT_KEY).is_some();
-        let place = if queues && !may_wait { self.enter_queue() } else { None };
+        let place = if queues && !may_wait { self.enter_queue(identity) } else { None };
         let request = Request { domain: NAMED_DOMAIN, descriptors: &descriptors, hits_addend: 1 };
         let mut options = self.options(step, identity, &matched, may_wait, place.as_deref());
         let bill = self.open_bill(step, &matched, &mut options);

@@ -35,6 +35,7 @@ mod queue;
 mod recheck;
 mod result;
 mod route_version;
+mod screening;
 mod shared_state;
 #[cfg(test)]
 mod slot_wait_tests;
@@ -85,6 +86,7 @@ pub use self::queue::Queue;
 pub use self::recheck::{WITHDRAWALS, parse_withdrawal};
 pub use self::result::AuthzResult;
 use self::route_version::RouteVersion;
+pub(crate) use self::screening::caller_id;
 pub use self::shared_state::SharedAuthState;
 use self::step::Asker;
 use crate::call_info::CallInfo;
@@ -265,7 +267,6 @@ impl AuthzService {
             verdict.outcome = Err(denied.into_response(&headers));
         }
         let delay = self.throttle(authorization, request, deadline, &mut verdict, &mut headers);
-        self.metrics.count(&verdict);
         let over = tightest.filter(|it| it.outcome.retry_after.is_some());
         let over = over.and_then(|it| it.limit_name(active));
         let result = AuthzResult {
@@ -283,8 +284,11 @@ impl AuthzService {
             authorization,
             now,
         };
-        self.log.write(request, &result);
-        self.observe(observation, active, request, &result, now);
+        if !screening::has_passed(&result.verdict) {
+            self.metrics.count(&result.verdict);
+            self.log.write(request, &result);
+            self.observe(observation, active, request, &result, now);
+        }
         (respond(result), delay)
     }
 

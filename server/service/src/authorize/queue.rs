@@ -3,20 +3,16 @@
 //! The request's bill stays open while it waits. If its call ends first, the bill is voided and its
 //! holds are cancelled.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tollgate_core::command::{HoldAction, HoldUpdate};
 use tollgate_core::key::ReservationId;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::share::Permit;
 
 use crate::backlog::BillGuard;
 use crate::decide::Decider;
-
-/// Requests that one process holds back at once. Further ones are denied as if no limit queued.
-const WAITING_MAX: usize = 4_096;
 
 /// The least time before a call's deadline that is left for the ledger and for the response.
 const MARGIN_MIN: Duration = Duration::from_millis(50);
@@ -24,14 +20,13 @@ const MARGIN_MIN: Duration = Duration::from_millis(50);
 /// The requests that wait in one process.
 #[derive(Clone, Debug)]
 pub struct Queue {
-    places: Arc<Semaphore>,
     draining: DrainSignal,
     drain_timeout: Duration,
 }
 
 /// One request's right to wait.
 pub(super) struct Place {
-    _permit: OwnedSemaphorePermit,
+    _permit: Permit,
     /// The longest wait that the call's deadline allows.
     pub(super) wait_max: Duration,
     pub(super) bill: Option<BillGuard>,
@@ -43,17 +38,22 @@ struct HoldGuard<'a> {
     id: Option<ReservationId>,
 }
 
+impl Place {
+    /// Taken before the decision, because a booked hit cannot be turned into a denial.
+    pub(super) fn new(
+        permit: Permit,
+        deadline: Option<Monotonic>,
+        now: Monotonic,
+    ) -> Option<Box<Self>> {
+        let wait_max = time_to_wait(deadline.map_or(Duration::MAX, |it| it.since(now)))?;
+        Some(Box::new(Self { _permit: permit, wait_max, bill: None }))
+    }
+}
+
 impl Queue {
     /// An empty queue, in a process that exits `drain_timeout` after `draining` has fired.
-    pub fn new(draining: DrainSignal, drain_timeout: Duration) -> Self {
-        Self { places: Arc::new(Semaphore::new(WAITING_MAX)), draining, drain_timeout }
-    }
-
-    /// Taken before the decision, because a booked hit cannot be turned into a denial.
-    pub(super) fn enter(&self, deadline: Option<Monotonic>, now: Monotonic) -> Option<Box<Place>> {
-        let wait_max = time_to_wait(deadline.map_or(Duration::MAX, |it| it.since(now)))?;
-        let permit = Arc::clone(&self.places).try_acquire_owned().ok()?;
-        Some(Box::new(Place { _permit: permit, wait_max, bill: None }))
+    pub const fn new(draining: DrainSignal, drain_timeout: Duration) -> Self {
+        Self { draining, drain_timeout }
     }
 
     /// Waits until the request is due; `false` if the process exits first.
@@ -91,17 +91,11 @@ impl Drop for HoldGuard<'_> {
 
 #[cfg(test)]
 mod tests {
-    use tollgate_runtime::drain::Drain;
-
     use super::*;
 
     #[test]
-    fn waits_and_places_are_bounded() {
-        let (queue, now) = (Queue::new(Drain::new().watch(), Duration::ZERO), Monotonic::default());
-        let enter = |millis| queue.enter(Some(now.plus(Duration::from_millis(millis))), now);
-        let waits = [20, 200, 10_000].map(|millis| Some(enter(millis)?.wait_max.as_millis()));
-        assert_eq!(waits, [None, Some(150), Some(9_000)]);
-        let all: Vec<_> = std::iter::from_fn(|| enter(200)).collect();
-        assert_eq!(all.len(), WAITING_MAX);
+    fn wait_leaves_time_for_the_response() {
+        let wait = |millis| Some(time_to_wait(Duration::from_millis(millis))?.as_millis());
+        assert_eq!([20, 200, 10_000].map(wait), [None, Some(150), Some(9_000)]);
     }
 }

@@ -15,8 +15,9 @@ use super::limits::RequestLimits;
 use super::matched_limits::MatchedLimits;
 use super::queue::{Place, time_to_wait};
 use super::recheck::check_records;
+use super::screening::caller_id;
 use crate::backlog::BillGuard;
-use crate::decide::{Admission, CallOptions, CheckResult, DecideError, HoldRequest};
+use crate::decide::{Admission, CallOptions, CheckResult, DecideError, HoldRequest, Patience};
 
 impl<'a> RequestLimits<'a> {
     /// Admits a request that holds slots or estimates. Fails with the reason if its access is
@@ -61,21 +62,27 @@ impl<'a> RequestLimits<'a> {
         let now = self.decider.clock().monotonic();
         let left = self.deadline.map(|deadline| deadline.since(now)).or_else(|| time(TIMEOUT_KEY));
         let wait_max = offered.min(time_to_wait(left.unwrap_or(Duration::MAX)).unwrap_or_default());
-        let (identity, address) = (Some(identity), self.request.source);
-        let caller = [Admitted { identity, address, ..Admitted::default() }];
+        let patience = Patience { caller: caller_id(Some(identity), self.request), wait_max };
+        let address = self.request.source;
+        let caller = [Admitted { identity: Some(identity), address, ..Admitted::default() }];
         let recheck = || async {
             let newest = self.decider.snapshot();
             let found = check_records(self.decider, &newest.authorization, &caller).await;
             found.into_iter().flatten().next()
         };
-        self.decider.admit_in_turn(self.active, request, hold, options, wait_max, recheck).await
+        self.decider.admit_in_turn(self.active, request, hold, options, patience, recheck).await
     }
 
-    /// `None` for a standalone edge, which has a queue of its own.
+    /// `None` for a standalone edge, which has a queue of its own. A request without a place is denied
+    /// as if no limit queued.
     #[cold]
-    pub(super) fn enter_queue(&self) -> Option<Box<Place>> {
-        let queue = self.queue.filter(|_| self.request.context_value(EDGE_KEY).is_none())?;
-        queue.enter(self.deadline, self.decider.clock().monotonic())
+    pub(super) fn enter_queue(&self, identity: &Identity) -> Option<Box<Place>> {
+        if self.queue.is_none() || self.request.context_value(EDGE_KEY).is_some() {
+            return None;
+        }
+        let caller = caller_id(Some(identity), self.request);
+        let permit = self.decider.slot_queue().places().take(caller, 1).ok()?;
+        Place::new(permit, self.deadline, self.decider.clock().monotonic())
     }
 
     /// Waits until the request is due, or denies it.

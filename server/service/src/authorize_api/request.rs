@@ -1,7 +1,8 @@
 //! Validates an `AuthorizeRequest`, and converts it to the request that every proxy reports.
 
 use tollgate_auth::{
-    AuthRequest, FROM_CODE_KEY, Headers, OTHER_PATH_KEY, REPORTS_END_KEY, ROUTE_KEY, RequestPart,
+    AuthRequest, FROM_CODE_KEY, Headers, OTHER_PATH_KEY, ParsedOnce, REPORTS_END_KEY, ROUTE_KEY,
+    RequestPart,
 };
 use tollgate_core::address::parse_address;
 use tollgate_core::request_body::{BODY_KEY, VALUE_BYTES_MAX};
@@ -99,6 +100,7 @@ pub(super) fn parse<'a>(
         certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context,
         normalized: None,
+        parameters: ParsedOnce::default(),
     })
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
+use tollgate_core::share::has_room;
 use tollgate_proto::log::UPDATES_MAX;
 
 use super::report::Report;
@@ -65,10 +66,9 @@ impl Queue {
             // The first requests of an outage are those that may have been charged.
             Report::Void(_) => self.voids < ENDS_MAX,
             Report::Refund(_) => self.refund_bytes < REFUND_BYTES_MAX,
-            // Each caller leaves as much to the others as it has itself.
             Report::Cost(cost) => {
                 let own = self.cost_bytes_by_caller.get(&cost.caller).copied().unwrap_or(0);
-                self.cost_bytes + own < COST_BYTES_MAX
+                has_room(COST_BYTES_MAX, self.cost_bytes + 1, own + 1)
             }
         }
     }

@@ -37,6 +37,8 @@ use tollgate_core::key::KeySecret;
 use tollgate_core::store::ShardBounds;
 use tollgate_core::time::{Clock, Now};
 use tollgate_nodes::{Nodes, Settings};
+use tollgate_runtime::memory;
+use tollgate_runtime::share::Pool;
 use tollgate_telemetry::activity::{Activity, Api};
 use tollgate_telemetry::metrics::{self, PrometheusHandle};
 use tollgate_telemetry::statistics::{Statistics, Totals};
@@ -60,7 +62,7 @@ use self::reporter::Reporter;
 pub use self::reporter::{CallSource, Tightest};
 pub use self::reserve::{ReserveError, ReserveResult};
 pub use self::settle::{SettleError, Settlement};
-pub use self::slot_wait::{Admission, Shortage};
+pub use self::slot_wait::{Admission, Patience, Shortage};
 use crate::agent_census::AgentCensus;
 use crate::backlog::Backlog;
 pub use crate::ledger::DecideError;
@@ -72,6 +74,10 @@ pub use crate::origin::Origin;
 use crate::refusal_log::RefusalLog;
 use crate::slot_queue::{Pace, SlotQueue};
 use crate::snapshot::{ActiveConfig, ConfigStore};
+
+/// The buffers get a quarter of the process's memory. They are counted by their bytes, to which the
+/// allocator, growing vectors and parsers add; and counters and connections need memory too.
+const BUFFERS_DIVISOR: usize = 4;
 
 /// Decides requests by the active limits and one ledger.
 pub struct Decider {
@@ -85,6 +91,7 @@ pub struct Decider {
     called_nodes: Arc<Nodes>,
     backlog: Arc<Backlog>,
     slot_queue: SlotQueue,
+    buffers: Pool,
     refusals: RefusalLog,
     seen_costs: SeenCosts,
 }
@@ -144,6 +151,7 @@ impl Decider {
         let pace = if ledger.local().is_some() { Pace::LOCAL } else { Pace::REMOTE };
         Self {
             slot_queue: SlotQueue::new(pace, Arc::clone(&ledger.clock)),
+            buffers: Pool::new(memory::limit() / BUFFERS_DIVISOR),
             config,
             called_nodes,
             backlog: Arc::default(),
@@ -249,6 +257,11 @@ impl Decider {
     /// The ends of requests that the ledger has not taken yet.
     pub const fn backlog(&self) -> &Arc<Backlog> {
         &self.backlog
+    }
+
+    /// The bytes of requests and responses that the edge and Envoy's filters hold.
+    pub const fn buffers(&self) -> &Pool {
+        &self.buffers
     }
 
     /// The requests that wait for slots in this process.

@@ -17,6 +17,7 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_core::key::ReservationId;
 use tollgate_core::limit::Limit;
 use tollgate_core::plan::{Item, Operation, Plan};
+use tollgate_runtime::share::CallerId;
 use tollgate_telemetry::metrics;
 
 use super::{CallOptions, ChargeResult, CheckResult, DecideError, Decider, HoldRequest};
@@ -40,6 +41,15 @@ pub enum Shortage {
     Found,
     /// The denial is the stored reply to another attempt, which may have tried again since.
     Replayed,
+}
+
+/// Who waits for slots, and for how long.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// The caller whose share of the places the request uses.
+    pub caller: CallerId,
+    /// The longest wait.
+    pub wait_max: Duration,
 }
 
 /// A limit for whose slots a request may wait.
@@ -70,7 +80,7 @@ impl Shortage {
 }
 
 impl Decider {
-    /// Like [`Self::admit`], but waits for slots as long as their limits and `wait_max` allow.
+    /// Like [`Self::admit`], but waits for slots as long as their limits and `patience` allow.
     ///
     /// # Errors
     /// The reason for which `recheck` has ended the request after a wait.
@@ -80,13 +90,14 @@ impl Decider {
         request: &Request<'a>,
         hold: HoldRequest,
         mut options: CallOptions,
-        wait_max: Duration,
+        patience: Patience,
         recheck: impl Fn() -> F,
     ) -> Result<Admission<'a>, ErrorCode> {
+        let Patience { caller, wait_max } = patience;
         let all = awaited(&options.plan(self, active, request), active);
         let (arrival, delay_max) = (self.clock().monotonic(), options.wait_max);
         let elapsed = || self.clock().monotonic().since(arrival);
-        let mut waiter = self.slot_queue.arrive();
+        let mut waiter = self.slot_queue.arrive(caller);
         let mut guard = WaitGuard { limit: None, result: "left" };
         // An earlier attempt may hold the very slot, so only the ledger may deny a retry.
         let is_retry = options.decision.is_some_and(|tag| tag.is_retry);

@@ -53,11 +53,11 @@ impl ExtAuthz {
         self.0.tracer()
     }
 
-    async fn respond<R>(
+    async fn respond<R: Send>(
         &self,
         message: Result<CheckRequestView<'_>, ErrorCode>,
         call: CallInfo,
-        encode: impl FnOnce(&CheckResponseView<'_>) -> R,
+        mut encode: impl FnMut(&CheckResponseView<'_>) -> R + Send,
     ) -> R {
         let body = message.as_ref().map(|message| message.body).unwrap_or_default();
         match message.and_then(parse_envoy_request) {

@@ -246,8 +246,9 @@ impl Handlers {
         // The caller may be gone.
         let Ok(sender) = call.responder.open() else { return };
         let body = call.body.into_streamed(&self.bodies, &call.head.headers);
-        let stream = Arc::clone(&self.router.processor).serve(&call.head.headers, body, sender);
-        self.executor.spawn_stream(stream, permit);
+        let stream =
+            Arc::clone(&self.router.processor).serve(&call.head.headers, body, sender, permit);
+        self.executor.spawn_stream(stream);
     }
 
     /// Fails a call with a status; one of Envoy gets a denial.

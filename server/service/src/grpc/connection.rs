@@ -126,11 +126,10 @@ impl Serve for GrpcServer {
     ) -> impl Future<Output = ()> + 'static {
         let (router, bounds, acceptor) = (self.router.clone(), self.bounds, self.acceptor.clone());
         let shutdown = CloseTriggers::new(handle.draining(&self.draining), self.age);
-        let executor =
-            CallExecutor::for_connection(self.budget, bounds.wait_max, Some(peer), handle);
+        let budget = self.budget.for_peer(peer);
+        let executor = CallExecutor::for_connection(budget, bounds.wait_max, Some(peer), handle);
         let gate = self.gate.clone();
         let secret = self.secret.clone();
-        let budget = self.budget;
         async move {
             let handshake = async {
                 match secret {

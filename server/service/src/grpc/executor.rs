@@ -160,18 +160,25 @@ impl CallExecutor {
         tokio::task::spawn_local(self.task(call, timeout));
     }
 
-    /// Makes room for a stream that lasts as long as its HTTP request, and has its own timeouts.
-    pub(super) fn reserve_stream(&self) -> Result<Box<WaitState>, BudgetError> {
-        let waiting = self.wait(STREAM_BYTES)?;
-        let in_use = Some(self.0.connection.start_request());
-        Ok(Box::new(WaitState { _waiting: waiting, _in_use: in_use, timer: None }))
+    /// Makes room for a stream that lasts as long as its HTTP request.
+    pub(super) fn reserve_stream(&self) -> Result<BudgetPermit, BudgetError> {
+        let Shared { waiting, budget, .. } = &*self.0;
+        if waiting.get() < FREE_CALLS {
+            Ok(budget.empty_permit())
+        } else {
+            budget.acquire(STREAM_BYTES)
+        }
     }
 
-    /// Like [`Self::spawn`], in the room of [`Self::reserve_stream`].
+    /// Like [`Self::spawn`], for a stream that has its own timeouts, and holds the result of
+    /// [`Self::reserve_stream`].
     #[expect(clippy::disallowed_methods, reason = "a stream ends with its connection")]
-    pub(super) fn spawn_stream(&self, call: impl Future + 'static, wait: Box<WaitState>) {
-        let (calls, timeout) = (self.clone(), CallTimeout::Never);
-        tokio::task::spawn_local(CallTask { call, calls, timeout, wait: Some(wait) });
+    pub(super) fn spawn_stream(&self, call: impl Future + 'static) {
+        let in_use = Some(self.0.connection.start_request());
+        let wait = WaitState { _waiting: self.wait_with(None), _in_use: in_use, timer: None };
+        let calls = self.clone();
+        let wait = Some(Box::new(wait));
+        tokio::task::spawn_local(CallTask { call, calls, timeout: CallTimeout::Never, wait });
     }
 
     /// Counts one more call as waiting until the result is dropped.
@@ -221,7 +228,7 @@ pin_project! {
 }
 
 /// The state of a pending call.
-pub(super) struct WaitState {
+struct WaitState {
     _waiting: WaitGuard,
     _in_use: Option<RequestGuard>,
     timer: Option<Pin<Box<Sleep>>>,

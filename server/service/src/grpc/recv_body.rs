@@ -50,7 +50,7 @@ impl RecvBody {
 
     /// The body for `tonic`. Its connection merges the small frames that wait.
     pub(super) fn into_streamed(self, bodies: &OpenBodies, headers: &HeaderMap) -> StreamedBody {
-        StreamedBody { peeked: self.peeked, rest: bodies.open(self.stream, headers) }
+        StreamedBody { peeked: self.peeked, rest: bodies.open(self.stream, headers, None) }
     }
 
     fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, h2::Error>>> {

@@ -155,7 +155,8 @@ impl<H: Handler> Serve for HttpServer<H> {
         handle: Connection,
     ) -> impl Future<Output = ()> + 'static {
         let (mut handler, acceptor) = (self.handler.clone(), self.acceptor.clone());
-        let (bounds, budget) = (self.bounds, self.budget);
+        let bounds = self.bounds;
+        let budget = self.budget.for_peer(peer);
         let shutdown =
             CloseTriggers::new(handle.draining(&self.draining), ConnectionAge::UNBOUNDED);
         async move {

@@ -11,6 +11,7 @@ use tollgate_core::store::DurableCounter;
 use tollgate_core::time::Wall;
 use tollgate_core::traffic::Phase;
 use tollgate_registry::EndedRollout;
+use tollgate_runtime::share::CallerId;
 use tollgate_telemetry::time_format::rfc3339;
 
 use crate::ledger::CounterName;
@@ -60,6 +61,14 @@ impl Source {
                 vec![Event { id, kind: WebhookEvent::RolloutEnded, at, entry: None }]
             }
         }
+    }
+
+    /// The client of a counter that has one; any other source stands for itself.
+    pub(super) fn caller_id(&self) -> CallerId {
+        let Self::Counter(_, counter) = self else { return CallerId::default() };
+        let name = CounterName::parse(&counter.text);
+        let client = name.as_ref().and_then(CounterName::client);
+        CallerId::from_names(client.or(Some(&counter.text)), None).unwrap_or_default()
     }
 
     /// The body of one of its events.

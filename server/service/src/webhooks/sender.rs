@@ -2,7 +2,8 @@
 //!
 //! An event that fails waits longer each time, and holds back only later events of its counter. If
 //! several retries fail in a row, the receiver may be down, and all retries pause. First attempts
-//! have lanes of their own, so that events which the receiver rejects delay no others.
+//! have lanes of their own, so that events which the receiver rejects delay no others. Each client has
+//! a share of the lanes; its other counters wait for the next pass.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -15,6 +16,7 @@ use tollgate_auth::jwks::{HttpFetcher, Proxies};
 use tollgate_config::Webhook;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::backoff::{Backoff, around};
+use tollgate_runtime::share::Pool;
 use tollgate_telemetry::metrics;
 
 use super::event::{Event, EventId, Source};
@@ -102,7 +104,13 @@ impl<'a> Sender<'a> {
     async fn run_lanes(&self, attempt: Attempt) {
         let passes = stream::repeat(()).then(|()| sleep(PASS_INTERVAL));
         let sources = passes.flat_map(|()| self.outbox.sources()).flat_map(stream::iter);
-        sources.for_each_concurrent(LANES, |source| self.send_all(source, attempt)).await;
+        let lanes = Pool::new(LANES);
+        let send = async |source: Source| {
+            if let Ok(_lane) = lanes.take(source.caller_id(), 1) {
+                self.send_all(source, attempt).await;
+            }
+        };
+        sources.for_each_concurrent(LANES, |source| send(source)).await;
     }
 
     async fn send_all(&self, source: Source, attempt: Attempt) {

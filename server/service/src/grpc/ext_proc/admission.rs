@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue};
-use tollgate_auth::{AuthRequest, Denial, Identity, reasons};
+use tollgate_auth::{AuthRequest, Denial, Identity, SCREENED_KEY, reasons};
 use tollgate_core::limit::headers::is_list;
-use tollgate_edge::{BodyReading, EdgeError, PromptReader, RequestBody, strip_body_headers};
+use tollgate_edge::{
+    BodyReading, BufferBudget, BufferError, EdgeError, PromptReader, RequestBody,
+    strip_body_headers,
+};
 use tollgate_proto::authorization::{CheckResponseView, HttpResponseView};
 use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed, Streamed};
 use tollgate_proto::ext_proc::{Direction, Head, HeaderEdits, Message};
+use tollgate_runtime::share::{CallerId, Permit};
 
 use super::channel::Channel;
 use super::charges::{Charges, Owed};
@@ -20,7 +24,7 @@ use super::relay::Relay;
 use super::stop::{Stop, owned};
 use super::upload::Upload;
 use super::{DECIDED_TWICE, Processor};
-use crate::authorize::{AuthzResult, copy_request, response};
+use crate::authorize::{AuthzResult, caller_id, copy_request, response};
 use crate::holds::PENDING_KEY;
 use crate::snapshot::{ActiveConfig, RouteSettings};
 
@@ -50,6 +54,8 @@ pub(super) struct Admission<'a> {
     /// One configuration reads the body, decides, and prices the response.
     active: Arc<ActiveConfig>,
     upload: Upload,
+    /// Counts `head`, which an admitted request no longer needs.
+    head_memory: Permit,
 }
 
 /// The instructions for an allowed request.
@@ -61,6 +67,7 @@ struct Allowed {
     response_edits: HeaderEdits,
     metadata: Vec<(String, String)>,
     identity: Option<Arc<Identity>>,
+    caller: CallerId,
     settings: RouteSettings,
     delay: Duration,
 }
@@ -97,10 +104,15 @@ impl Admission<'_> {
         if head.lines.iter().any(|(name, _)| name.bytes().any(|it| it.is_ascii_uppercase())) {
             return Err(processor.refuse(&Denial::new(reasons::HEADER_NAME)));
         }
-        let upload = Upload::new(&head, modes, call.sends_body_on_demand, &processor.undecided);
+        let buffers = processor.service.decider.buffers();
+        let body = BufferBudget::new(buffers, CallerId::default()).empty();
+        let upload = Upload::new(&head, modes, call.sends_body_on_demand, body);
+        let head_memory = buffers.permit(CallerId::default());
         let active = processor.service.authorize.snapshot();
         let (call, head) = (&call, &head);
-        Admission { processor, call, head, channel, charges, active, upload }.admit().await
+        Admission { processor, call, head, channel, charges, active, upload, head_memory }
+            .admit()
+            .await
     }
 
     async fn admit(mut self) -> Result<Relay, Stop> {
@@ -109,12 +121,16 @@ impl Admission<'_> {
             matches!(self.upload.modes.response, Streamed | Buffered | FullDuplexStreamed);
         let request = self.call.request(self.head, sees_end);
         let mut request = request.ok_or_else(|| self.processor.misconfigured(NO_ADDRESS))?;
-        let reading = self.read_body(&request).await?;
+        self.identify(CallerId::from_address(request.source))?;
+        let head_bytes = self.head.lines.iter().map(|(name, value)| name.len() + value.len()).sum();
+        self.head_memory.resize(head_bytes).map_err(BufferError::from)?;
+        let reading = self.read_body(&mut request).await?;
         request.context.extend(reading.entries());
         let mut allowed = self.decide(&request).await?;
         if self.charges.as_ref().is_some_and(|it| it.lacks_report()) {
             return Err(self.processor.misconfigured(NO_REPORT));
         }
+        self.identify(allowed.caller)?;
         self.wait(allowed.delay).await?;
         if let Some(content_type) = &reading.content_type {
             allowed.request_edits.set(CONTENT_TYPE.as_str(), content_type.as_bytes());
@@ -153,9 +169,30 @@ impl Admission<'_> {
         Ok(relay)
     }
 
+    /// Counts all that the request holds for this caller.
+    fn identify(&mut self, caller: CallerId) -> Result<(), Stop> {
+        self.head_memory.transfer(caller).map_err(BufferError::from)?;
+        self.upload.body.transfer(caller)?;
+        self.channel.identify(caller)
+    }
+
+    /// Refuses a request that its address or its credential condemns.
+    async fn screen(&mut self, request: &AuthRequest<'_>) -> Result<(), Stop> {
+        let mut denied = Stop::Unreadable;
+        let mut deny =
+            |result: AuthzResult<'_>| denied = response(request, &result, None, Stop::denied);
+        let authorize = &self.processor.service.authorize;
+        let caller = tokio::select! {
+            biased;
+            caller = authorize.screen(&self.active, request, self.call.info.clone(), &mut deny) => caller,
+            stop = self.upload.read_ahead(self.channel) => return Err(stop),
+        };
+        self.identify(caller.ok_or(denied)?)
+    }
+
     /// Reads the values that the decision needs of the body.
-    async fn read_body(&mut self, request: &AuthRequest<'_>) -> Result<BodyReading, Stop> {
-        let Some(reader) = self.active.authorization.body_reader(request) else {
+    async fn read_body(&mut self, request: &mut AuthRequest<'_>) -> Result<BodyReading, Stop> {
+        let Some(reader) = self.active.authorization.body_reader(request).cloned() else {
             return Ok(BodyReading::default());
         };
         let body = if !self.upload.has_body() {
@@ -164,8 +201,14 @@ impl Admission<'_> {
             RequestBody::Unread
         } else if self.upload.can_read_first() {
             self.upload.bytes_max = reader.bytes_max();
+            self.screen(request).await?;
+            request.context.push((SCREENED_KEY, ""));
             self.upload.read(self.channel, request.target).await?;
-            RequestBody::Whole(self.upload.body.as_ref())
+            let body = self.upload.body.take();
+            let (reading, body) =
+                reader.read_buffered(request.method, &request.headers, body).await;
+            self.upload.body = body;
+            return Ok(reading);
         } else {
             // The decision denies the request, unless it can do without the values.
             self.processor.log_misconfigured(NO_BODY);
@@ -254,12 +297,12 @@ impl Admission<'_> {
                 upload.release_headers(self.channel, edits).await?;
             }
             if is_streamed || upload.can_read_first() {
-                if upload.body.as_ref().is_empty() {
-                    upload.body = self.processor.prompts.empty();
-                }
                 upload.bytes_max = allowed.settings.body_bytes_max;
                 upload.read(self.channel, self.head.text(":path").unwrap_or_default()).await?;
-                if reader.read(&mut upload.body, upload.bytes_max, &mut headers, &charges.meter)? {
+                if reader
+                    .read(&mut upload.body, upload.bytes_max, &mut headers, &charges.meter)
+                    .await?
+                {
                     upload.is_changed = true;
                     headers.insert(CONTENT_LENGTH, HeaderValue::from(upload.body.as_ref().len()));
                 }
@@ -331,6 +374,7 @@ fn to_allowed(
     let settings = result.verdict.route.and_then(|id| active.authorization.settings.get(id));
     Ok(Allowed {
         identity: result.verdict.identity.clone().filter(|it| it.has_proof()),
+        caller: caller_id(result.verdict.identity.as_deref(), request),
         settings: settings.copied().unwrap_or_default(),
         delay: result.delay,
         ..allowed

@@ -12,8 +12,10 @@ use http::HeaderMap;
 use http_body::Body as _;
 use tokio::time::{sleep, timeout};
 use tollgate_auth::{Denial, reasons};
-use tollgate_edge::{BufferBudget, BufferedBody, EdgeError};
+use tollgate_edge::{BufferBudget, BufferError, BufferedBody, EdgeError};
+use tollgate_listen::budget::BudgetPermit;
 use tollgate_proto::ext_proc::{Message, Reply};
+use tollgate_runtime::share::CallerId;
 use tonic::Code;
 
 use super::super::frame::{PREFIX_BYTES, STATUS};
@@ -39,7 +41,8 @@ pub(super) struct Channel {
     unread: Bytes,
     /// The start of a message that spans frames.
     partial: BufferedBody,
-    budget: BufferBudget,
+    /// The stream's own memory.
+    permit: BudgetPermit,
     /// Completes when the drain time is over.
     drained: LocalBoxFuture<'static, ()>,
     has_begun: bool,
@@ -53,6 +56,7 @@ impl Channel {
         processor: &Processor,
         body: StreamedBody,
         sender: SendStream<Bytes>,
+        permit: BudgetPermit,
     ) -> Self {
         let started = processor.draining.started();
         let drain_timeout = processor.service.drain_timeout;
@@ -60,8 +64,9 @@ impl Channel {
             body,
             sender,
             unread: Bytes::new(),
-            partial: processor.messages.empty(),
-            budget: processor.messages.clone(),
+            partial: BufferBudget::new(processor.service.decider.buffers(), CallerId::default())
+                .empty(),
+            permit,
             drained: Box::pin(async move {
                 started.await;
                 sleep(drain_timeout).await;
@@ -70,6 +75,12 @@ impl Channel {
             is_half_closed: false,
             is_forwarded: false,
         }
+    }
+
+    /// Counts the stream and its messages for this caller from now on.
+    pub(super) fn identify(&mut self, caller: CallerId) -> Result<(), Stop> {
+        self.permit.transfer(caller).map_err(|_| BufferError::Full)?;
+        Ok(self.partial.transfer(caller)?)
     }
 
     /// The next message. Dropping the future loses nothing.
@@ -112,7 +123,7 @@ impl Channel {
             self.partial.push(&self.unread[..length], u64::MAX)?;
             self.unread.advance(length);
             if frame_bytes(self.partial.as_ref()) == self.partial.as_ref().len() {
-                let whole = std::mem::replace(&mut self.partial, self.budget.empty());
+                let whole = self.partial.take();
                 self.release_frame();
                 return decode(whole.as_ref()).map(Some);
             }

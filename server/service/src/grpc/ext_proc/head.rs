@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use tollgate_auth::{AuthRequest, Headers, REPORTS_END_KEY, ROUTE_KEY};
+use tollgate_auth::{AuthRequest, Headers, ParsedOnce, REPORTS_END_KEY, ROUTE_KEY};
 use tollgate_core::address::parse_address;
 use tollgate_core::query::{Syntax, parameters};
 use tollgate_proto::ext_proc::{Head, HeaderEdits};
@@ -84,6 +84,7 @@ impl CallMetadata {
             certificate: first(&CERTIFICATES),
             context,
             normalized: None,
+            parameters: ParsedOnce::default(),
         })
     }
 }

@@ -23,7 +23,7 @@ use h2::SendStream;
 use http::HeaderMap;
 use tollgate_auth::{Denial, reasons};
 use tollgate_core::bill::BillId;
-use tollgate_edge::BufferBudget;
+use tollgate_listen::budget::BudgetPermit;
 use tollgate_registry::Registry;
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_runtime::drain::DrainSignal;
@@ -61,12 +61,6 @@ pub struct ExtProc {
 pub(super) struct Processor {
     service: ExtProc,
     draining: DrainSignal,
-    /// Bodies before their decision. Strangers send them, and must not use up the other budgets.
-    undecided: BufferBudget,
-    /// Bodies of admitted requests.
-    prompts: BufferBudget,
-    /// Messages that have arrived in part.
-    messages: BufferBudget,
     misconfigured: LogThrottle,
 }
 
@@ -97,26 +91,20 @@ impl ExtProc {
 
 impl Processor {
     pub(super) fn new(service: ExtProc, draining: DrainSignal) -> Self {
-        Self {
-            service,
-            draining,
-            undecided: BufferBudget::default(),
-            prompts: BufferBudget::default(),
-            messages: BufferBudget::default(),
-            misconfigured: LogThrottle::default(),
-        }
+        Self { service, draining, misconfigured: LogThrottle::default() }
     }
 
-    /// Serves one stream.
+    /// Serves one stream, whose own memory `permit` counts.
     pub(super) fn serve(
         self: Arc<Self>,
         metadata: &HeaderMap,
         body: StreamedBody,
         sender: SendStream<bytes::Bytes>,
+        permit: BudgetPermit,
     ) -> impl Future<Output = ()> + use<> {
         let call = CallMetadata::new(metadata, self.service.authorize.tracer());
         async move {
-            let mut channel = Channel::new(&self, body, sender);
+            let mut channel = Channel::new(&self, body, sender, permit);
             let mut charges = None;
             let panicked = || Stop::deny(&Denial::new(reasons::PANIC));
             let stop =

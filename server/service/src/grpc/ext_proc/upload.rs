@@ -7,7 +7,7 @@
 //! | streamed | releases the headers, so the decision cannot read the body | is cleared, and replaces the last piece |
 
 use tokio::time::timeout;
-use tollgate_edge::{BufferBudget, BufferError, BufferedBody, EdgeError, READ_TIMEOUT};
+use tollgate_edge::{BufferError, BufferedBody, EdgeError, READ_TIMEOUT};
 use tollgate_proto::ext_proc::BodySendMode::{
     self, Buffered, BufferedPartial, FullDuplexStreamed, Streamed,
 };
@@ -54,14 +54,14 @@ enum Progress {
 }
 
 impl Upload {
-    pub(super) fn new(head: &Head, modes: Modes, on_demand: bool, budget: &BufferBudget) -> Self {
+    pub(super) fn new(head: &Head, modes: Modes, on_demand: bool, body: BufferedBody) -> Self {
         Self {
             modes,
             // Envoy changes no mode while one of them is full duplex.
             may_switch: on_demand
                 && matches!(modes.request, BodySendMode::None | Streamed)
                 && modes.response != FullDuplexStreamed,
-            body: budget.empty(),
+            body,
             bytes_max: crate::snapshot::RouteSettings::default().body_bytes_max,
             is_changed: false,
             length: head.text("content-length").and_then(|text| text.parse().ok()),
