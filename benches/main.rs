@@ -55,6 +55,8 @@ enum Role {
         listeners: Vec<SocketAddr>,
     },
     #[command(hide = true)]
+    Flood(neighbours::floods::FloodArguments),
+    #[command(hide = true)]
     LedgerCase {
         case: ledger::Case,
         keys: u32,
@@ -91,7 +93,10 @@ fn main() -> anyhow::Result<()> {
         Role::Floor(arguments) => floor::run(&arguments),
         Role::Origin { address } => runtime.block_on(edge::origin::serve(address)),
         Role::BareHyper(arguments) => runtime.block_on(edge::bare_hyper::serve(&arguments)),
-        Role::Greedy { listeners } => runtime.block_on(neighbours::run_greedy(&listeners)),
+        Role::Greedy { listeners } => {
+            runtime.block_on(neighbours::listeners::run_greedy(&listeners))
+        }
+        Role::Flood(arguments) => runtime.block_on(neighbours::floods::run(arguments)),
         Role::LedgerCase { case, keys, flood } => ledger::run_case(case, keys, flood),
     }
 }

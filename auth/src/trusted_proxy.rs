@@ -87,6 +87,7 @@ mod tests {
             certificate: None,
             context: Vec::new(),
             normalized: None,
+            parameters: crate::ParsedOnce::default(),
         }
     }
 

@@ -1,7 +1,12 @@
 //! CPU affinity of the node and its callers.
 
 use std::process::Command;
+use std::sync::LazyLock;
 use std::{fmt, fs};
+
+/// The cores that this process had before it pinned itself.
+static CORES: LazyLock<usize> =
+    LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CpuAffinity {
@@ -14,16 +19,19 @@ pub(crate) enum CpuAffinity {
 impl CpuAffinity {
     /// Gives the worker of the node with this process ID a core, and everything else the others:
     /// the node's other threads, this process and those that it starts.
-    pub(crate) fn assign(node: u32) -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    /// The worker's name begins with `worker`.
+    pub(crate) fn assign(node: u32, worker: &str) -> Self {
+        let cores = *CORES;
         if cores < 2 {
             return Self::Together;
         }
         let callers = format!("1-{}", cores - 1);
         let own = std::process::id();
         let are_others_pinned = pin_process(node, &callers) && pin_process(own, &callers);
-        raise_priority(own);
-        if are_others_pinned && pin_workers(node, "0") {
+        // So that its scheduling delay does not count against the node. The greedy caller has the
+        // lowest priority either way.
+        set_niceness(own, "-15");
+        if are_others_pinned && pin_workers(node, worker, "0") {
             Self::Apart { node: 0, callers }
         } else {
             Self::Together
@@ -31,26 +39,32 @@ impl CpuAffinity {
     }
 }
 
+/// Gives this process all cores and the usual priority again, which the next node inherits.
+pub(crate) fn reset() {
+    let own = std::process::id();
+    pin_process(own, &format!("0-{}", *CORES - 1));
+    set_niceness(own, "0");
+}
+
 /// Pins all threads of a process to these cores; true on success.
 fn pin_process(pid: u32, cores: &str) -> bool {
     taskset(&["--all-tasks", "--cpu-list", "--pid", cores, &pid.to_string()])
 }
 
-/// Raises this process's priority if permitted, so that its scheduling delay does not count against
-/// the node. The greedy caller has the lowest priority either way.
-fn raise_priority(pid: u32) {
+/// Sets the priority of all threads of a process, if that is permitted.
+fn set_niceness(pid: u32, niceness: &str) {
     let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return };
     for thread in threads.flatten() {
         let thread = thread.file_name().to_string_lossy().into_owned();
-        let _ = Command::new("renice").args(["-n", "-15", "-p", &thread]).output();
+        let _ = Command::new("renice").args([niceness, "-p", &thread]).output();
     }
 }
 
 /// Pins a node's worker threads; true on success.
-fn pin_workers(node: u32, cores: &str) -> bool {
+fn pin_workers(node: u32, prefix: &str, cores: &str) -> bool {
     let Ok(threads) = fs::read_dir(format!("/proc/{node}/task")) else { return false };
     let is_worker = |thread: &fs::DirEntry| {
-        fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.starts_with("core-"))
+        fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.starts_with(prefix))
     };
     let mut workers = threads.flatten().filter(is_worker).peekable();
     let pin = |worker: fs::DirEntry| {

@@ -27,10 +27,7 @@ pub(crate) fn check(alone: &Reading, beside: &Reading) -> anyhow::Result<()> {
         ensure!(reading.failed == 0, "{} honest calls failed: {reason}", reading.failed);
     }
     let [_, p99] = ratios(alone, beside);
-    ensure!(
-        p99 <= RATIO_MAX,
-        "p99 is {p99:.1} times that without a greedy caller, not {RATIO_MAX}"
-    );
+    ensure!(p99 <= RATIO_MAX, "p99 is {p99:.1} times that of the control, not at most {RATIO_MAX}");
     Ok(())
 }
 

@@ -72,7 +72,7 @@ pub fn decode(text: &str) -> Cow<'_, str> {
             (byte, _) => bytes.push(byte),
         }
     }
-    Cow::Owned(String::from_utf8_lossy(&bytes).into_owned())
+    Cow::Owned(String::from_utf8_lossy_owned(bytes))
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ fn members_keep_their_types() {
 
 #[test]
 fn doubtful_bodies_have_a_fault() {
-    let zipped = gzip(BufferBudget::default().hold(br#"{"a":1}"#.to_vec()).unwrap()).unwrap();
+    let zipped = gzip(BufferBudget::ample().hold(br#"{"a":1}"#.to_vec()).unwrap()).unwrap();
     let gzip = [JSON, ("content-encoding", "gzip")];
     for (method, lines, body, value, key) in [
         ("GET", &[][..], &b""[..], "[]", "[]"),

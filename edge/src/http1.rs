@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tollgate_runtime::boxed::{out_of_line, pin_in_place};
 use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::time_slice;
 
 use crate::client_body::ClientBody;
 use crate::connection_context::ConnectionContext;
@@ -48,6 +49,9 @@ pub(crate) fn serve<D: Decide>(
         // Boxed, because hyper otherwise reserves the future's size for the connection's lifetime.
         pin_in_place(|| async move {
             tracker.begin();
+            if active.is_long() {
+                out_of_line(time_slice::next).await;
+            }
             let watch = conn.watches.acquire(&edge.watches, &conn.client.handle);
             let (head, body) = request.into_parts();
             let response =

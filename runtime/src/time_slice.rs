@@ -8,8 +8,10 @@
 //! Nobody may hold a lock while waiting.
 
 use std::cell::RefCell;
+use std::fmt;
 use std::future::poll_fn;
-use std::task::{Context, Poll, Waker};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
 
 use crate::fair_queue::{self, FairQueue};
 pub use crate::owner::Owner;
@@ -68,6 +70,26 @@ pub async fn next() {
     match Ticket::take() {
         Some(ticket) => poll_fn(|cx| ticket.poll_granted(cx)).await,
         None => tokio::task::yield_now().await,
+    }
+}
+
+/// [`next`] for a `poll` function. It can be polled again after each slice.
+#[derive(Default)]
+pub struct NextSlice(Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>);
+
+impl NextSlice {
+    /// Ready when the slice begins.
+    pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let waiting = self.0.get_or_insert_with(|| Box::pin(next()));
+        ready!(waiting.as_mut().poll(cx));
+        self.0 = None;
+        Poll::Ready(())
+    }
+}
+
+impl fmt::Debug for NextSlice {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("NextSlice").field("is_waiting", &self.0.is_some()).finish()
     }
 }
 

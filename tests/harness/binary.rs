@@ -50,22 +50,22 @@ pub fn run_json(command: &mut Command, arguments: &[&str]) -> anyhow::Result<Val
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-/// As [`command`], for a process that may not open more files than this.
+/// As [`command`], for a process under these arguments of `ulimit`, such as `-n 1024`.
 ///
 /// # Errors
 /// When the binary is not there.
-pub fn command_with_open_files(most: usize) -> anyhow::Result<Command> {
-    let binary = binary()?;
-    let mut command = Command::new("sh");
-    command.env_clear();
-    for name in INHERITED_VARIABLES {
-        if let Some(value) = std::env::var_os(name) {
-            command.env(name, value);
-        }
+pub fn command_with_limits(limits: &[String]) -> anyhow::Result<Command> {
+    if limits.is_empty() {
+        return command();
+    }
+    let mut script = String::new();
+    for limit in limits {
+        script.push_str(&format!("ulimit {limit} && "));
     }
     // The shell becomes the process: its pid stays.
-    command.args(["-c", "ulimit -n \"$1\" && shift && exec \"$@\"", "sh"]);
-    command.arg(most.to_string()).arg(binary);
+    script.push_str("exec \"$@\"");
+    let mut command = command_for(Some(Path::new("sh")))?;
+    command.args(["-c", &script, "sh"]).arg(binary()?);
     Ok(command)
 }
 

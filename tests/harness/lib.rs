@@ -20,6 +20,7 @@ pub mod envoy_authz;
 pub mod envoy_bootstrap;
 pub mod envoy_route;
 pub mod fault_injector;
+pub mod flood;
 pub mod greedy_client;
 pub mod held_port;
 pub mod history;

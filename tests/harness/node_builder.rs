@@ -79,7 +79,15 @@ impl Builder {
     /// Bounds the files that the process may open, beyond what it could raise itself.
     #[must_use]
     pub fn open_files(mut self, most: usize) -> Self {
-        self.settings.open_files = Some(most);
+        self.settings.ulimits.push(format!("-n {most}"));
+        self
+    }
+
+    /// Tells the process that it has this much memory. Linux does not enforce that, so a test must
+    /// check the peak.
+    #[must_use]
+    pub fn memory(mut self, bytes: u64) -> Self {
+        self.settings.ulimits.push(format!("-m {}", bytes >> 10));
         self
     }
 

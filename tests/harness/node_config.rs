@@ -19,8 +19,8 @@ pub(crate) struct NodeConfig {
     pub(crate) admin: String,
     /// Keys of the edge's listener, each with a comma before it; nothing: there is no edge.
     pub(crate) edge: Option<String>,
-    /// The most files that the process may open, if that is bounded.
-    pub(crate) open_files: Option<usize>,
+    /// The arguments of each `ulimit` that bounds the process.
+    pub(crate) ulimits: Vec<String>,
     /// Environment variables.
     pub(crate) variables: Vec<(String, String)>,
     /// Keys of `telemetry` that a test adds, each after a comma.
@@ -39,7 +39,7 @@ impl Default for NodeConfig {
             http: String::new(),
             admin: String::new(),
             edge: None,
-            open_files: None,
+            ulimits: Vec::new(),
             variables: Vec::new(),
             telemetry: String::new(),
             sections: String::new(),

@@ -285,10 +285,7 @@ async fn launch(
 ) -> anyhow::Result<(Process, Addresses)> {
     let config = dir.join(CONFIG_FILE);
     fs::write(&config, settings.render(requested))?;
-    let mut command = match settings.open_files {
-        None => binary::command()?,
-        Some(most) => binary::command_with_open_files(most)?,
-    };
+    let mut command = binary::command_with_limits(&settings.ulimits)?;
     command.env(ADMIN_SOCKET_VARIABLE, dir.join("admin.sock")).envs(settings.variables.clone());
     command.arg("serve").arg("-c").arg(&config);
     for source in sources {

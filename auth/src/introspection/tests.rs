@@ -90,6 +90,19 @@ async fn cache_ends_by_time_or_expiry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_address_leaves_calls_and_places() {
+    let (it, calls) = introspector();
+    let mut throttled = 0;
+    for number in 0..PENDING_MAX {
+        let result = check(&it, &format!("ok-{number}"), 1, NOW).now_or_never();
+        throttled += usize::from(result.is_some_and(|it| it == "introspection_throttled"));
+    }
+    assert_eq!(throttled, PENDING_MAX / 8);
+    assert_eq!(check(&it, "ok", 2, NOW).await, "active");
+    assert!(calls.load(Relaxed) < 50, "{calls:?} calls came first");
+}
+
+#[tokio::test(start_paused = true)]
 async fn failures_are_never_cached() {
     let (it, calls) = introspector();
     for _ in 0..2 {

@@ -64,6 +64,12 @@ impl BufferBudget {
         Self { pool: pool.clone(), caller }
     }
 
+    /// A pool of its own that no test exhausts.
+    #[cfg(test)]
+    pub(crate) fn ample() -> Self {
+        Self::new(&Pool::new(1 << 30), CallerId::default())
+    }
+
     /// A body without bytes, to which [`BufferedBody::push`] adds.
     pub fn empty(&self) -> BufferedBody {
         BufferedBody { bytes: Vec::new(), permit: self.pool.permit(self.caller) }

@@ -48,7 +48,7 @@ fn leg(at: usize, path: &str, names: &[Arc<str>], is_required: bool) -> Leg {
 
 /// Composes legs that respond after the given number of yields; `None` fails.
 fn composed(legs: &[Leg], responses: &[(Option<String>, u8)]) -> Result<String, usize> {
-    let buffers = BufferBudget::default();
+    let buffers = BufferBudget::ample();
     let parts: Vec<_> = legs.iter().map(|_| OnceCell::new()).collect();
     let send = |at: usize| {
         let (response, yields) = responses[at].clone();

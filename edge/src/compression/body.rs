@@ -11,7 +11,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body, Frame};
 use tollgate_runtime::share::Permit;
-use tollgate_runtime::time_slice::{self, SLICE_BYTES};
+use tollgate_runtime::time_slice::{NextSlice, SLICE_BYTES};
 
 use super::encoder::{Coding, Encoder};
 use crate::framing::PollFrame;
@@ -33,7 +33,7 @@ pub(super) struct CompressedBody<B> {
     is_flushed: bool,
     /// Input bytes that the current time slice has left.
     slice_left: usize,
-    next_slice: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    next_slice: NextSlice,
     trailers: Option<HeaderMap>,
 }
 
@@ -46,14 +46,14 @@ impl CountedEncoder {
 }
 
 impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> CompressedBody<B> {
-    pub(super) const fn new(inner: B, encoder: CountedEncoder) -> Self {
+    pub(super) fn new(inner: B, encoder: CountedEncoder) -> Self {
         Self {
             inner,
             encoder: Some(encoder),
             input: Bytes::new(),
             is_flushed: true,
             slice_left: SLICE_BYTES,
-            next_slice: None,
+            next_slice: NextSlice::default(),
             trailers: None,
         }
     }
@@ -65,9 +65,8 @@ impl<B: Body<Data = Bytes, Error = BodyError> + Unpin> CompressedBody<B> {
         };
         if !self.input.is_empty() {
             if self.slice_left == 0 {
-                let next = self.next_slice.get_or_insert_with(|| Box::pin(time_slice::next()));
-                ready!(next.as_mut().poll(cx));
-                (self.next_slice, self.slice_left) = (None, SLICE_BYTES);
+                ready!(self.next_slice.poll(cx));
+                self.slice_left = SLICE_BYTES;
             }
             let piece = self.input.split_to(self.input.len().min(self.slice_left));
             (self.slice_left, self.is_flushed) = (self.slice_left - piece.len(), false);

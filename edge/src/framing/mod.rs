@@ -16,6 +16,7 @@ mod h2_merging;
 mod h2_refusals;
 mod head;
 mod interim;
+mod linger;
 mod refused_head;
 mod state;
 mod timeouts;
@@ -40,6 +41,8 @@ pub(crate) use self::h2_refusals::{Inbound, RefusalStream};
 use self::head::{Framing, HeadError};
 pub(crate) use self::head::{HEADERS_MAX, find_end};
 pub(crate) use self::interim::{InterimSender, InterimWriter, Recipient};
+pub(crate) use self::linger::LINGER_BYTES;
+use self::linger::Linger;
 pub use self::refused_head::RefusedHead;
 pub(crate) use self::state::{ActiveRequest, FramingState};
 pub use self::timeouts::ReadTimeouts;
@@ -57,10 +60,6 @@ const HEAD_PLACEHOLDER: &[u8] = b"HEAD / HTTP/1.1\r\nhost: refused\r\nconnection
 
 /// Read size while buffering.
 const READ_BYTES: usize = 8 * 1024;
-
-/// Bytes discarded in a lingering close, so that the client reads the response before a reset.
-/// Many clients read only after they have sent everything.
-pub(crate) const LINGER_BYTES: usize = 1 << 30;
 
 /// A stream that validates HTTP/1 request framing.
 #[derive(Debug)]
@@ -80,9 +79,8 @@ pub(crate) struct ValidatingStream<S> {
     /// Bytes after that already searched for the end of a head.
     searched: usize,
     timer: ReadTimer,
-    /// Whether nothing is written any more.
-    is_shut: bool,
-    lingered: usize,
+    /// Present while the rest of a request is discarded.
+    linger: Option<Box<Linger>>,
 }
 
 #[derive(Debug)]
@@ -114,8 +112,7 @@ impl<S> ValidatingStream<S> {
             validated: 0,
             searched: 0,
             timer,
-            is_shut: false,
-            lingered: 0,
+            linger: None,
         }
     }
 
@@ -185,7 +182,7 @@ impl<S> ValidatingStream<S> {
             Framing::Chunked => State::Chunks(ChunkedParser::default()),
         };
         self.has_empty_line = false;
-        self.shared.count_head();
+        self.shared.count_head(length);
         Ok(length)
     }
 
@@ -371,26 +368,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.shared.note_io(false);
-        if !this.is_shut {
+        if this.linger.is_none() {
             ready!(Pin::new(&mut this.stream).poll_shutdown(cx))?;
-            this.is_shut = true;
         }
         // The rest of a body that was refused, too: a client that sends it would else lose its
         // answer.
-        let is_sending = matches!(this.state, State::End | State::Length(_) | State::Chunks(_));
-        while is_sending && this.lingered < LINGER_BYTES {
-            let mut space = [const { MaybeUninit::uninit() }; READ_BYTES];
-            let mut read = ReadBuf::uninit(&mut space);
-            match Pin::new(&mut this.stream).poll_read(cx, &mut read) {
-                Poll::Ready(Ok(())) if !read.filled().is_empty() => {
-                    this.lingered += read.filled().len();
-                    this.timer.record_progress();
-                }
-                Poll::Pending if !this.timer.is_expired(cx, Some(Phase::Linger)) => {
-                    return Poll::Pending;
-                }
-                _ => break,
-            }
+        if matches!(this.state, State::End | State::Length(_) | State::Chunks(_)) {
+            let linger = this.linger.get_or_insert_default();
+            ready!(linger.poll_discard(cx, &mut this.stream, &mut this.timer));
         }
         Poll::Ready(Ok(()))
     }

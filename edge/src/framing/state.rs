@@ -8,12 +8,17 @@ use tollgate_runtime::connections::{Connection, RequestGuard};
 
 use super::RefusedHead;
 
+/// A longer head can have enough parameters and cookies to fill a time slice.
+const SHORT_HEAD_BYTES_MAX: usize = 8 * 1_024;
+
 /// Per-connection state. Only one thread uses it; the atomics exist because hyper's upgrades
 /// require `Send`.
 #[derive(Debug, Default)]
 pub(crate) struct FramingState {
     /// Valid heads so far.
     heads: AtomicU64,
+    /// The number of heads up to the latest long one.
+    long_heads_until: AtomicU64,
     /// Requests whose handling has started.
     started: AtomicU64,
     active: AtomicU32,
@@ -56,8 +61,11 @@ impl FramingState {
         Self { handle, ..Self::default() }
     }
 
-    pub(super) fn count_head(&self) {
-        self.heads.fetch_add(1, Relaxed);
+    pub(super) fn count_head(&self, length: usize) {
+        let number = self.heads.fetch_add(1, Relaxed);
+        if length > SHORT_HEAD_BYTES_MAX {
+            self.long_heads_until.store(number + 1, Relaxed);
+        }
     }
 
     /// Records the final refusal. Without a `head`, it applies to the last request's body.
@@ -107,6 +115,11 @@ impl FramingState {
 }
 
 impl ActiveRequest {
+    /// Whether its head is long, or one that is pipelined behind it.
+    pub(crate) fn is_long(&self) -> bool {
+        self.number < self.state.long_heads_until.load(Relaxed)
+    }
+
     /// Why this request was refused, as far as it was read.
     pub(crate) fn refused(&self) -> Option<ErrorCode> {
         self.refusal().map(|refusal| refusal.refused)

@@ -3,6 +3,7 @@
 //! They use `h2` directly: hyper's server cannot send interim responses, and cannot take frames
 //! from a stream without opening its window.
 
+mod arrivals;
 mod progress;
 mod stream;
 
@@ -22,6 +23,7 @@ use tokio_util::task::TaskTracker;
 use tollgate_runtime::share::CallerId;
 use tollgate_runtime::time_slice::Owner;
 
+use self::arrivals::Arrivals;
 use self::stream::Streams;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
@@ -90,6 +92,7 @@ pub(crate) async fn serve<D: Decide>(
     conn.interim.set_recipient(Recipient::Http2);
     let mut draining = pin!(conn.draining.started());
     let mut is_closing = false;
+    let mut arrivals = Arrivals::default();
     let served = poll_fn(|cx| {
         if !is_closing && draining.as_mut().poll(cx).is_ready() {
             is_closing = true;
@@ -98,8 +101,11 @@ pub(crate) async fn serve<D: Decide>(
         while let Poll::Ready(accepted) = connection.poll_accept(cx)? {
             let Some((request, respond)) = accepted else { return Poll::Ready(Ok(())) };
             inbound.begin();
-            streams.start(request, respond);
+            if let Some(stream) = streams.accept(request, respond) {
+                arrivals.add(stream, &streams);
+            }
         }
+        arrivals.poll(cx, &streams);
         streams.bodies.count_unread();
         Poll::<Result<(), h2::Error>>::Pending
     });

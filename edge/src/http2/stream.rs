@@ -20,7 +20,7 @@ use http_body_util::BodyExt as _;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 use tollgate_runtime::boxed::{out_of_line, pin_in_place};
-use tollgate_runtime::share::{CallerId, ShortageError};
+use tollgate_runtime::share::{CallerId, Permit, ShortageError};
 use tollgate_runtime::time_slice::Owner;
 
 use super::progress::{TrackedChunk, WriteProgress};
@@ -43,7 +43,7 @@ const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
 const INTERIM_BYTES_MAX: usize = 64 * 1024;
 
 /// Memory of a stream beside its head: its task, its record, and the start of each body.
-const STREAM_BYTES: usize = 16 * 1024;
+pub(super) const STREAM_BYTES: usize = 16 * 1024;
 
 /// The state that the requests of one connection share.
 pub(super) struct Streams<D> {
@@ -61,6 +61,21 @@ pub(super) struct Streams<D> {
     pub(super) date: RefCell<Option<(u64, HeaderValue)>>,
 }
 
+/// A stream whose memory is counted.
+pub(super) struct Accepted {
+    head: Parts,
+    rest: Option<Http2Body>,
+    respond: SendResponse<TrackedChunk>,
+    memory: Permit,
+}
+
+impl Accepted {
+    /// Its memory, which grows with its head.
+    pub(super) const fn bytes(&self) -> usize {
+        self.memory.amount()
+    }
+}
+
 /// Writes a response's body as flow control allows.
 struct BodyWriter {
     body: ResponseBody,
@@ -70,17 +85,25 @@ struct BodyWriter {
 }
 
 impl<D: Decide> Streams<D> {
-    pub(super) fn start(
-        self: &Rc<Self>,
+    /// Counts a new stream, or refuses it.
+    #[inline]
+    pub(super) fn accept(
+        &self,
         request: Request<RecvStream>,
-        mut respond: SendResponse<TrackedChunk>,
-    ) {
+        respond: SendResponse<TrackedChunk>,
+    ) -> Option<Accepted> {
         let (head, body) = request.into_parts();
         let Ok(memory) = self.edge.pools.buffers.take(self.peer, stream_bytes(&head)) else {
-            return self.refuse(&head, respond);
+            self.refuse(&head, respond);
+            return None;
         };
         let open = |body| self.bodies.open(body, &head.headers, Some(memory.sibling()));
         let rest = if body.is_end_stream() { None } else { Some(open(body)) };
+        Some(Accepted { head, rest, respond, memory })
+    }
+
+    pub(super) fn start(self: &Rc<Self>, stream: Accepted) {
+        let Accepted { head, rest, mut respond, memory } = stream;
         let body = rest.clone().map_or(ClientBody::Empty, ClientBody::Http2);
         let is_waiting = |it: &HeaderValue| it.as_bytes().eq_ignore_ascii_case(b"100-continue");
         let expects_continue = rest.is_some() && head.headers.get(EXPECT).is_some_and(is_waiting);

@@ -2,8 +2,9 @@
 //!
 //! Each message is bounded in bytes and time and each connection in calls, but their product over
 //! all connections is far more than a machine has. So whatever a call keeps while it waits is
-//! counted against one number for all listeners; a call that is beyond its peer's share of
-//! that is refused at once. A call that came whole and is answered at once is never counted and costs nothing here.
+//! counted against one number for all listeners; a call that is beyond its peer's share of that
+//! is refused at once. A call that came whole and is answered at once is never counted and costs
+//! nothing here.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -6,6 +6,7 @@ mod mcp;
 mod parsers;
 mod queues;
 mod recipes;
+mod screening;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -29,6 +29,9 @@ const KEY: &[u8] = b"the key of a receiver under test";
 /// An event that contains this text gets 400.
 pub(super) const REJECTED: &str = "rejected";
 
+/// An event that contains this text gets no response.
+pub(super) const IGNORED: &str = "ignored";
+
 pub(crate) struct Receiver {
     address: SocketAddr,
     secret: NamedTempFile,
@@ -108,6 +111,9 @@ impl State {
             body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
         let header =
             |name| head.headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
+        if String::from_utf8_lossy(&body).contains(IGNORED) {
+            std::future::pending::<()>().await;
+        }
         let is_rejected = String::from_utf8_lossy(&body).contains(REJECTED);
         let status = if is_rejected { 400 } else { self.status.load(SeqCst) };
         let id = header("webhook-id");

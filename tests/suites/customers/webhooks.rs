@@ -2,10 +2,11 @@
 
 use anyhow::ensure;
 use serde_json::json;
+use tollgate_tests::http;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
-use super::receiver::{REJECTED, Receiver};
+use super::receiver::{IGNORED, REJECTED, Receiver};
 use super::{TIMEOUT, check, words};
 
 const SECTIONS: &str = "limits:
@@ -75,4 +76,32 @@ async fn rejected_events_hold_back_no_others() -> anyhow::Result<()> {
         attempts => Probe::NotYet(attempts.to_string()),
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_clients_backlog_leaves_a_lane() -> anyhow::Result<()> {
+    let receiver = Receiver::start(204).await?;
+    let sections = format!(
+        "limits: {{seats: {{by: [client, user], limit: 10, window: year}}}}
+webhooks: {{billing: {}}}",
+        receiver.settings()
+    );
+    let node = Tollgate::builder().node("data_dir: data").sections(&sections).start().await?;
+    let spend = async |client: &str, user: u32| {
+        let limit =
+            json!({"name": "seats", "values": {"client": client, "user": user.to_string()}});
+        let body = json!({"subject": {"limit": limit}, "hits": 8}).to_string();
+        let response = http::post(node.http_addr(), "/v1/check", &[], body).await?;
+        ensure!(response.status == 200, "{response:?}");
+        Ok(())
+    };
+    // One after the other, their timeouts would take minutes.
+    for user in 0..500 {
+        spend(IGNORED, user).await?;
+    }
+    for client in ["first", "second", "third"] {
+        spend(client, 0).await?;
+        receiver.wait("quota.threshold_reached", &json!({"client": client})).await?;
+    }
+    Ok(())
 }

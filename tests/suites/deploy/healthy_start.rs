@@ -102,7 +102,7 @@ fn start(
 ) -> anyhow::Result<Process> {
     let file = dir.join(format!("{name}.yaml"));
     fs::write(&file, [SHARED, ROUTES, config].concat())?;
-    let mut command = binary::command_with_open_files(OPEN_FILES)?;
+    let mut command = binary::command_with_limits(&[format!("-n {OPEN_FILES}")])?;
     command.env(ADMIN_SOCKET_VARIABLE, file.with_extension("sock")).env("SECRET", secret);
     Process::start(name, command.args(arguments).arg("--config").arg(file))
 }

@@ -125,7 +125,7 @@ impl Simulator {
         let mut head =
             RequestHead { method: Method::GET, uri: Uri::from_static(traffic.path), headers };
         let address = IpAddr::V4(Ipv4Addr::from_bits(self.draw(traffic.addresses) as u32));
-        let caller = Caller { address: Some(address), subject: None };
+        let caller = Caller { address: Some(address), ..Caller::default() };
         let mut call = Call { caller, ..Call::new(&self.service) };
         (traffic.tune)(&mut call, &mut head);
         let (upload, attempts) = (Upload::empty(), &mut AttemptLog::default());

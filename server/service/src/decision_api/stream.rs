@@ -21,7 +21,7 @@ use tokio::time::Sleep;
 use tollgate_proto::v1::{self, CheckStreamRequest, CheckStreamResponse};
 use tollgate_runtime::boxed::pin_in_place;
 use tollgate_runtime::drain::DrainSignal;
-use tollgate_runtime::time_slice;
+use tollgate_runtime::time_slice::{self, NextSlice};
 use tonic::Status;
 
 use super::batch::decision_count;
@@ -86,8 +86,7 @@ pub struct ResponseStream<S, C: StreamCheck> {
     drain_budget: u32,
     /// Decisions made in this time slice.
     slice_used: usize,
-    /// Waits for the next time slice.
-    next_slice: Option<BoxFuture<'static, ()>>,
+    next_slice: NextSlice,
     /// Closes the stream once every check in flight is answered.
     close: Option<CloseReason>,
     is_closed: bool,
@@ -124,7 +123,7 @@ impl<S, C: StreamCheck> ResponseStream<S, C> {
             drained,
             drain_budget: DRAIN_CHECKS,
             slice_used: 0,
-            next_slice: None,
+            next_slice: NextSlice::default(),
             close: None,
             is_closed: false,
         }
@@ -261,9 +260,8 @@ where
             return Poll::Ready(None);
         }
         if this.slice_used >= SLICE_DECISIONS {
-            let next = this.next_slice.get_or_insert_with(|| time_slice::next().boxed());
-            ready!(next.as_mut().poll(cx));
-            (this.slice_used, this.next_slice) = (0, None);
+            ready!(this.next_slice.poll(cx));
+            this.slice_used = 0;
         }
         if let Some(response) = this.read_checks(cx) {
             return Poll::Ready(Some(Ok(response)));

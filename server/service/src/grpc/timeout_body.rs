@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Buf as _;
 use http_body::{Body, Frame, SizeHint};
 use tokio::time::Sleep;
-use tollgate_runtime::time_slice;
+use tollgate_runtime::time_slice::{self, NextSlice};
 use tonic::Status;
 
 /// How long a call may take to send its message.
@@ -24,16 +24,13 @@ pub struct TimeoutBody<B> {
     timer: Option<Pin<Box<Sleep>>>,
     /// Bytes received since the last time slice.
     bytes: usize,
-    slice: Option<NextSlice>,
+    next_slice: NextSlice,
 }
-
-/// A wait for the next time slice.
-type NextSlice = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 impl<B> TimeoutBody<B> {
     /// The message of a call that has just begun.
     pub fn new(body: B) -> Self {
-        Self { body, timer: None, bytes: 0, slice: None }
+        Self { body, timer: None, bytes: 0, next_slice: NextSlice::default() }
     }
 }
 
@@ -50,17 +47,13 @@ where
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, Self::Error>>> {
         let this = self.get_mut();
-        if let Some(slice) = &mut this.slice {
-            ready!(slice.as_mut().poll(cx));
-            this.slice = None;
+        if this.bytes >= time_slice::SLICE_BYTES {
+            ready!(this.next_slice.poll(cx));
+            this.bytes = 0;
         }
         if let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) {
             let data = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
             this.bytes += data.map_or(0, |data| data.remaining());
-            if this.bytes >= time_slice::SLICE_BYTES {
-                this.bytes = 0;
-                this.slice = Some(Box::pin(time_slice::next()));
-            }
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
         let timer = || Box::pin(tokio::time::sleep(MESSAGE_TIMEOUT));

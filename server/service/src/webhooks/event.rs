@@ -30,6 +30,13 @@ pub(super) enum Source {
     Rollout(Box<EndedRollout>),
 }
 
+/// Names a source.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum SourceId {
+    Counter(Key),
+    Rollout(Bytes),
+}
+
 /// A waiting event.
 pub(super) struct Event {
     pub(super) id: EventId,
@@ -40,6 +47,13 @@ pub(super) struct Event {
 }
 
 impl Source {
+    pub(super) fn id(&self) -> SourceId {
+        match self {
+            Self::Counter(key, _) => SourceId::Counter(*key),
+            Self::Rollout(ended) => SourceId::Rollout(ended.key.clone()),
+        }
+    }
+
     /// The waiting events, oldest first.
     pub(super) fn events(&self) -> Vec<Event> {
         match self {

@@ -3,10 +3,11 @@
 //! An event that fails waits longer each time, and holds back only later events of its counter. If
 //! several retries fail in a row, the receiver may be down, and all retries pause. First attempts
 //! have lanes of their own, so that events which the receiver rejects delay no others. Each client has
-//! a share of the lanes; its other counters wait for the next pass.
+//! a share of the lanes, and a line of its own for them.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::future::ready;
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -14,9 +15,10 @@ use futures_util::{StreamExt as _, stream};
 use tokio::time::sleep;
 use tollgate_auth::jwks::{HttpFetcher, Proxies};
 use tollgate_config::Webhook;
+use tollgate_core::share;
 use tollgate_core::time::Monotonic;
 use tollgate_runtime::backoff::{Backoff, around};
-use tollgate_runtime::share::Pool;
+use tollgate_runtime::share::Turns;
 use tollgate_telemetry::metrics;
 
 use super::event::{Event, EventId, Source};
@@ -82,6 +84,16 @@ enum Attempt {
     Retry,
 }
 
+/// What the lanes for one kind of attempt have to do about an event.
+enum State {
+    /// It is delivered, or the webhook does not want it.
+    Done,
+    Due {
+        attempts: u32,
+    },
+    NotDue,
+}
+
 impl<'a> Sender<'a> {
     pub(super) fn new(
         outbox: &'a Outbox<'a>,
@@ -103,33 +115,60 @@ impl<'a> Sender<'a> {
     /// Passes overlap, so that a slow response holds up only its own lane.
     async fn run_lanes(&self, attempt: Attempt) {
         let passes = stream::repeat(()).then(|()| sleep(PASS_INTERVAL));
+        let passes = passes.filter(|()| ready(!self.is_paused(attempt)));
         let sources = passes.flat_map(|()| self.outbox.sources()).flat_map(stream::iter);
-        let lanes = Pool::new(LANES);
+        let lanes = Turns::new(LANES, share::largest(LANES));
+        let waiting = RefCell::new(HashSet::new());
         let send = async |source: Source| {
-            if let Ok(_lane) = lanes.take(source.caller_id(), 1) {
-                self.send_all(source, attempt).await;
+            if self.is_due(&source, attempt) && waiting.borrow_mut().insert(source.id()) {
+                let _lane = lanes.wait(source.caller_id()).await;
+                waiting.borrow_mut().remove(&source.id());
+                Box::pin(self.send_all(&source, attempt)).await;
             }
         };
-        sources.for_each_concurrent(LANES, |source| send(source)).await;
+        sources.for_each_concurrent(None, |source| send(source)).await;
     }
 
-    async fn send_all(&self, source: Source, attempt: Attempt) {
-        for event in source.events().iter().filter(|it| self.webhook.events.contains(&it.kind)) {
+    /// Whether the source's oldest undelivered event is due.
+    fn is_due(&self, source: &Source, attempt: Attempt) -> bool {
+        for event in &source.events() {
+            match self.state(event, attempt) {
+                State::Done => {}
+                State::Due { .. } => return true,
+                State::NotDue => return false,
+            }
+        }
+        false
+    }
+
+    async fn send_all(&self, source: &Source, attempt: Attempt) {
+        for event in &source.events() {
             loop {
-                let earlier = self.progress.events.borrow().get(&event.id).copied();
-                let is_due = match earlier.map(|it| it.retry_at) {
-                    Some(None) => break,
-                    Some(Some(at)) => attempt == Attempt::Retry && at <= self.now(),
-                    None => attempt == Attempt::First && self.outbox.age(event) >= SETTLING_TIME,
-                };
-                if !is_due {
-                    return;
-                } else if self.is_paused(attempt) {
-                    sleep(PASS_INTERVAL).await;
-                } else {
-                    self.send(&source, event, earlier.map_or(0, |it| it.attempts)).await;
+                match self.state(event, attempt) {
+                    State::Done => break,
+                    State::NotDue => return,
+                    State::Due { .. } if self.is_paused(attempt) => sleep(PASS_INTERVAL).await,
+                    State::Due { attempts } => self.send(source, event, attempts).await,
                 }
             }
+        }
+    }
+
+    fn state(&self, event: &Event, attempt: Attempt) -> State {
+        if !self.webhook.events.contains(&event.kind) {
+            return State::Done;
+        }
+        match self.progress.events.borrow().get(&event.id).copied() {
+            Some(Delivery { retry_at: None, .. }) => State::Done,
+            Some(Delivery { retry_at: Some(at), attempts, .. })
+                if attempt == Attempt::Retry && at <= self.now() =>
+            {
+                State::Due { attempts }
+            }
+            None if attempt == Attempt::First && self.outbox.age(event) >= SETTLING_TIME => {
+                State::Due { attempts: 0 }
+            }
+            _ => State::NotDue,
         }
     }
 
