@@ -56,6 +56,12 @@ impl RetryBudget {
             .min(self.capacity)
     }
 
+    /// The whole retries that a balance covers.
+    #[inline]
+    pub const fn retries(balance: u64) -> usize {
+        (balance / RETRY_COST) as usize
+    }
+
     /// The balance after one retry, or `None` if it does not cover one.
     #[inline]
     pub const fn withdraw(balance: u64) -> Option<u64> {

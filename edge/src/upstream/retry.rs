@@ -139,7 +139,7 @@ impl RetryState {
             _ if repeats || delivery == Delivery::Unknown => {
                 let can_retry = count <= call.service.retries_max
                     && self.failures.leave_endpoint(call, now)
-                    && call.service.live().budget.withdraw(now);
+                    && call.service.live().budget.withdraw(call.caller.id, now);
                 if can_retry { RetryAction::Backoff(Duration::ZERO) } else { RetryAction::Stop }
             }
             // The last endpoint gets more attempts, because it may be reloading.

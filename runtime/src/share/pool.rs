@@ -69,6 +69,11 @@ impl Pool {
         self.usage.total.load(Relaxed)
     }
 
+    /// The amount that counts for this caller now.
+    pub fn held_by(&self, caller: CallerId) -> usize {
+        self.usage.own(caller)
+    }
+
     /// Whether a caller that held everything would be refused. Until then, it does not matter who
     /// asks for a single unit.
     pub fn is_short(&self) -> bool {

@@ -210,8 +210,8 @@ pub(crate) struct RawBodyEdits {
     /// Maximum uncompressed size of the body, before and after editing. Default: 1MiB.
     ///
     /// The edge decompresses gzip and deflate. A body can nest 64 levels deep and must arrive
-    /// within a minute. Each core buffers at most 128 MiB of bodies; further requests get 503
-    /// (`overflow`).
+    /// within a minute. A caller that exceeds its share of the buffers gets 503 (`overflow`); see
+    /// `docs/concepts/shares.md`.
     pub(crate) max_body_size: Bounded<SizeLimit, 1, { 16 << 20 }, { 1 << 20 }>,
     /// Handling of bodies that are not JSON. Default: `reject`.
     ///

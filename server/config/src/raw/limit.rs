@@ -191,10 +191,11 @@ pub(crate) struct RawLimit {
     /// `docs/concepts/limits.md#queue-requests`. A concurrency limit queues the requests of routes,
     /// for at most 30s. See `docs/concepts/limits.md#wait-for-a-slot`.
     ///
-    /// At most 4096 requests wait for hits on one core of an edge, or in one node for Envoy. At
-    /// most 4096 wait for slots in one process, and 128 for one counter, or as many as its slots if
-    /// that is more. Further requests that would have to wait are denied. Envoy's rate-limit filter
-    /// never queues, and `tollgate explain` shows a wait for a slot as a denial.
+    /// An edge has 4096 places for each core in which requests wait for hits. A node or agent has
+    /// 4096 for the requests that wait for slots, and for those of Envoy. A counter has 128 places
+    /// for its slots, or as many as its slots if that is more. One client gets at most seven eighths
+    /// of each, and its further requests that would have to wait are denied. Envoy's rate-limit
+    /// filter never queues, and `tollgate explain` shows a wait for a slot as a denial.
     ///
     /// A free slot goes to the oldest request within 5ms on a single node, and otherwise within
     /// 25ms and two round trips. That time grows in proportion once more than 250 counters of a

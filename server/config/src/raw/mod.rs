@@ -279,8 +279,9 @@ pub(super) struct RawBounds {
     /// Memory budget for calls in flight, across all connections. Must be at least
     /// `max_message_size`. Default: 128MiB.
     ///
-    /// A call that exceeds the budget is rejected at once with `RESOURCE_EXHAUSTED` or 503, and
-    /// Envoy's calls are denied. Short calls that arrive whole are not counted and are always served.
+    /// One address gets at most seven eighths of it. A call beyond its share is rejected at once with
+    /// `RESOURCE_EXHAUSTED` or 503, and Envoy's calls are denied. Short calls that arrive whole are
+    /// not counted and are always served.
     ///
     /// A waiting gRPC call counts 16 KiB, except for the first two on each connection. An
     /// incomplete body counts its size beyond 4 KiB; over gRPC, the declared length counts. Memory

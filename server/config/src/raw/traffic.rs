@@ -69,7 +69,7 @@ pub(crate) struct RawMirror {
     /// Maximum number of copies in flight to this upstream, from all routes. Further copies are
     /// dropped. Default: 100.
     ///
-    /// A copy counts from the start of the client's request.
+    /// A copy counts from the start of the client's request. One client gets at most seven eighths.
     pub(crate) max_requests: Integer<1, 10_000, 100>,
 }
 

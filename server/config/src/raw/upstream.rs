@@ -168,6 +168,8 @@ section! {
         pub(crate) outlier_detection: Option<RawOutliers>,
         /// Maximum number of concurrent requests, excluding WebSocket connections. Further requests
         /// get 503 (`overflow`). 0 disables the limit. Default: 0.
+        ///
+        /// One client gets at most seven eighths of it; see `docs/concepts/shares.md`.
         pub(crate) max_requests: Integer<0, 1_000_000>,
     }
 }

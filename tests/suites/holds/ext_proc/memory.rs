@@ -21,6 +21,11 @@ use tonic::transport::Channel;
 use super::super::model::DELTA;
 use super::super::{TIMEOUT, remaining, wait_remaining};
 
+const SECTIONS: &str = "limits: {slots: {concurrent: 10000}, tokens: {limit: 100000000, window: 365d}}
+routes: [{id: chat, auth: none, limits: [slots, {name: tokens, usage: openai_chat, reserve: 100}]}]";
+
+const CLIENT: &str = "192.0.2.1";
+
 const STREAMS: u64 = 10_000;
 const STREAMS_OF_CONNECTION: u64 = 250;
 const STREAM_BYTES_MAX: u64 = 32 << 10;
@@ -34,7 +39,7 @@ fn headers(lines: &[(&str, &str)]) -> HttpHeaders {
 }
 
 /// A chat request with a prompt of 40 KB, and its response up to the first event.
-fn messages() -> Vec<ProcessingRequest> {
+fn messages(client: &str) -> Vec<ProcessingRequest> {
     let body =
         |body: String, end_of_stream| message!(HttpBody { body: body.into(), end_of_stream });
     let prompt = format!(r#"{{"stream":true,"prompt":"{}"}}"#, "word".repeat(10_000));
@@ -49,7 +54,7 @@ fn messages() -> Vec<ProcessingRequest> {
         ]
         .map(|it| message!(ProcessingRequest { request: Some(it) })),
     );
-    let address = message!(Value { kind: Some(ValueKind::StringValue("192.0.2.1:1".to_owned())) });
+    let address = message!(Value { kind: Some(ValueKind::StringValue(format!("{client}:1"))) });
     let fields = HashMap::from([("source.address".to_owned(), address)]);
     all[0].attributes.insert("envoy.filters.http.ext_proc".to_owned(), message!(Struct { fields }));
     all[0].protocol_config = Some(message!(ProtocolConfiguration {
@@ -61,14 +66,14 @@ fn messages() -> Vec<ProcessingRequest> {
 
 type Open = (tokio::sync::mpsc::Sender<ProcessingRequest>, Streaming<ProcessingResponse>);
 
-async fn open(channel: Channel, number: u64) -> anyhow::Result<Open> {
+async fn open(channel: Channel, number: u64, client: &str) -> anyhow::Result<Open> {
     let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
     let requests = stream::poll_fn(move |cx| receiver.poll_recv(cx));
     let mut call = tonic::Request::new(requests);
     let bill = format!("{number:08x}-0000-4000-8000-000000000000");
     call.metadata_mut().insert("tollgate-bill", bill.parse()?);
     let mut replies = ExternalProcessorClient::new(channel).process(call).await?.into_inner();
-    for message in messages() {
+    for message in messages(client) {
         sender.send(message).await?;
         let reply = replies.message().await?.and_then(|it| it.response).context("no reply")?;
         ensure!(!matches!(reply, Response::ImmediateResponse(_)), "{reply:?}");
@@ -78,15 +83,13 @@ async fn open(channel: Channel, number: u64) -> anyhow::Result<Open> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_stream_takes_little_memory() -> anyhow::Result<()> {
-    let sections = "limits: {slots: {concurrent: 10000}, tokens: {limit: 100000000, window: 365d}}
-routes: [{id: chat, auth: none, limits: [slots, {name: tokens, usage: openai_chat, reserve: 100}]}]";
-    let mut node = Tollgate::builder().sections(sections).start().await?;
+    let mut node = Tollgate::builder().sections(SECTIONS).start().await?;
     let (pid, mut streams) = (node.process().pid(), Vec::new());
     let before = anonymous_bytes(pid)?;
     for connection in 0..STREAMS / STREAMS_OF_CONNECTION {
         let channel = node.channel().await?;
         let opening = stream::iter(0..STREAMS_OF_CONNECTION)
-            .map(|at| open(channel.clone(), connection * STREAMS_OF_CONNECTION + at));
+            .map(|at| open(channel.clone(), connection * STREAMS_OF_CONNECTION + at, CLIENT));
         streams.push(opening.buffer_unordered(16).try_collect::<Vec<_>>().await?);
     }
     ensure!(remaining(node.http_addr(), "slots").await? == 0);
@@ -95,4 +98,21 @@ routes: [{id: chat, auth: none, limits: [slots, {name: tokens, usage: openai_cha
     ensure!(each <= STREAM_BYTES_MAX, "{each} bytes for each stream");
     drop(streams);
     wait_remaining(node.http_addr(), "slots", STREAMS, TIMEOUT).await
+}
+
+#[tokio::test]
+async fn greedy_client_leaves_streams() -> anyhow::Result<()> {
+    let bounds = "bounds: {max_in_flight_size: 1MiB, max_message_size: 64KiB}";
+    let node = Tollgate::builder().sections(SECTIONS).sections(bounds).start().await?;
+    let channel = node.channel().await?;
+    let mut streams = Vec::new();
+    while let Ok(stream) = open(channel.clone(), streams.len() as u64, CLIENT).await {
+        streams.push(stream);
+    }
+    // Seven eighths of 1 MiB are 112 streams, and a connection's first two are free.
+    assert_eq!(streams.len(), 114);
+    for number in 200..208 {
+        streams.push(open(channel.clone(), number, "192.0.2.2").await?);
+    }
+    Ok(())
 }
