@@ -23,6 +23,7 @@ use crate::framing::ActiveRequest;
 use crate::grpc::is_grpc;
 use crate::headers::HeaderLines;
 use crate::meter::Meter;
+use crate::recheck::RECHECK_INTERVAL;
 use crate::request_shares::RequestShares;
 use crate::route_table::{Action, Admission};
 use crate::routing::RoutedRequest;
@@ -121,6 +122,9 @@ impl<D: Decide> Edge<D> {
         if let Some(place) = &mut place {
             // The hit is booked, so a place that is beyond the client's share stays with its address.
             let _ = place.transfer(exchange.shares.caller());
+        }
+        if reads_body && self.clock.monotonic().since(exchange.record.started) >= RECHECK_INTERVAL {
+            out_of_line(|| self.recheck_upload(exchange.watch)).await?;
         }
         self.depart(&state, ctx, parts, exchange).await?;
         Ok(verdict)

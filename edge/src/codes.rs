@@ -102,7 +102,7 @@ declare_errors! {
         /// retry delay.
         BREAKER_OPEN = 503 "breaker_open",
         /// The edge is short of memory or connections, and the caller has its share of them.
-        /// `Retry-After` is 1. If many callers get this, raise the memory limit or `ulimit -Hn`.
+        /// `Retry-After` is 1, unless the upstream has already responded. If many callers get this, raise the memory limit or `ulimit -Hn`.
         SHORTAGE = 503 "overflow",
         /// The caller has its share of the upstream's `max_requests`. `Retry-After` is 1.
         OVERFLOW = 503 "overflow",

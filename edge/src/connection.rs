@@ -11,6 +11,7 @@ use tollgate_runtime::boxed::out_of_line;
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::io_timeout;
 use tollgate_runtime::io_timeout::TimeoutStream;
+use tollgate_runtime::share::CallerId;
 
 use crate::client::Downstream;
 use crate::connection_context::ConnectionContext;
@@ -90,6 +91,7 @@ pub async fn serve<D: Decide>(
     let (head_bytes_max, tunnel) = (settings.head_bytes_max, RefCell::default());
     let interim = InterimWriter::default();
     let conn = Rc::new(ConnectionContext {
+        peer: CallerId::from_address(client.peer),
         client,
         forwarded,
         body_timeout,

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use tollgate_runtime::drain::DrainSignal;
+use tollgate_runtime::share::CallerId;
 
 use crate::client::Downstream;
 use crate::framing::InterimWriter;
@@ -15,6 +16,8 @@ use crate::watch::WatchPool;
 #[derive(Debug)]
 pub(crate) struct ConnectionContext {
     pub(crate) client: Downstream,
+    /// The caller of a request of which nothing is known yet.
+    pub(crate) peer: CallerId,
     /// Values for the forwarding headers.
     pub(crate) forwarded: ForwardedInfo,
     /// The request body idle timeout; `None` where the framing layer enforces it.

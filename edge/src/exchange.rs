@@ -17,6 +17,7 @@ use http::{HeaderMap, Method, Request, Response, Version};
 use tollgate_core::time::Clock;
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_runtime::share::{CallerId, Permit};
+use tollgate_runtime::time_slice;
 
 use crate::access_record::{AccessRecord, RequestObserver};
 use crate::acme_challenge::{self, ACME_PREFIX};
@@ -143,7 +144,7 @@ impl<D: Decide> Edge<D> {
             Box::new_uninit(),
             RecordGuard {
                 record: AccessRecord::new(&head, id, &conn.client, wall, monotonic),
-                shares: RequestShares::new(&self.pools, stream),
+                shares: RequestShares::new(&self.pools, conn.peer, stream),
                 upload: None,
                 meter: None,
                 observer: Rc::clone(&self.observer),
@@ -248,7 +249,14 @@ impl<D: Decide> Edge<D> {
         downstream.check_host(normalized_host)?;
         let (client, source) = client_address(downstream, table, &mut headers);
         exchange.record.client = client;
-        exchange.shares.identify(CallerId::from_address(client))?;
+        if client != downstream.peer {
+            exchange.shares.identify(CallerId::from_address(client))?;
+        }
+        if exchange.active.is_some_and(ActiveRequest::is_long) {
+            exchange.shares.hold_long_head(conn.head_bytes_max)?;
+            let caller = exchange.shares.caller();
+            out_of_line(|| time_slice::next_of(caller)).await;
+        }
         let path = table.normalize(target, normalized_host, &method, &headers, client);
         let path = path.map_err(request_context::ambiguous_path)?;
         if let Some(challenges) = &downstream.challenges

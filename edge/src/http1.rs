@@ -15,7 +15,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tollgate_runtime::boxed::{out_of_line, pin_in_place};
 use tollgate_runtime::drain::DrainSignal;
-use tollgate_runtime::time_slice;
 
 use crate::client_body::ClientBody;
 use crate::connection_context::ConnectionContext;
@@ -36,7 +35,7 @@ pub(crate) fn serve<D: Decide>(
     timer: ReadTimer,
     draining: &DrainSignal,
 ) -> impl Future<Output = hyper::Result<()>> {
-    let framing = Arc::new(FramingState::new(conn.client.handle.clone()));
+    let framing = Arc::new(FramingState::new(conn.client.handle.clone(), conn.peer));
     let head_bytes_max = conn.head_bytes_max;
     let stream = ValidatingStream::new(stream, Arc::clone(&framing), timer, head_bytes_max);
     let (conn, pending) = (Rc::clone(conn), Rc::new(PendingResponse::default()));
@@ -49,9 +48,6 @@ pub(crate) fn serve<D: Decide>(
         // Boxed, because hyper otherwise reserves the future's size for the connection's lifetime.
         pin_in_place(|| async move {
             tracker.begin();
-            if active.is_long() {
-                out_of_line(time_slice::next).await;
-            }
             let watch = conn.watches.acquire(&edge.watches, &conn.client.handle);
             let (head, body) = request.into_parts();
             let response =

@@ -10,6 +10,7 @@ use http::{Method, Request, Response};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use tollgate_runtime::drain::Drain;
+use tollgate_runtime::share::CallerId;
 
 use crate::client::Downstream;
 use crate::client_body::ClientBody;
@@ -38,6 +39,7 @@ impl<D: Decide> Edge<D> {
     ) -> Response<Bytes> {
         let drain = Drain::new();
         let conn = ConnectionContext {
+            peer: CallerId::from_address(client.peer),
             forwarded: ForwardedInfo::new(&client),
             client,
             body_timeout: None,

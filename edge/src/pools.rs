@@ -1,6 +1,5 @@
 //! The resources that all callers of an edge share.
 
-use tollgate_core::share;
 use tollgate_runtime::share::Pool;
 
 /// Requests that limits hold back at once, for each core. Further ones are denied as if no limit
@@ -19,9 +18,9 @@ const BUFFER_BYTES_PER_ENCODER: usize = 2 << 20;
 pub struct EdgeCapacity {
     /// The edge's cores.
     pub cores: usize,
-    /// The connections that its listeners accept.
-    pub connections: usize,
-    /// The descriptors for its connections to upstreams; more than `connections`.
+    /// The connections that a proxy in front of it gets.
+    pub proxy_connections: usize,
+    /// The descriptors for its connections to upstreams; more than `proxy_connections`.
     pub upstream_connections: usize,
 }
 
@@ -44,11 +43,11 @@ pub struct EdgePools {
 impl EdgePools {
     /// Divides an edge's capacity. `buffers` counts bytes, and may have other users.
     pub fn new(buffers: Pool, capacity: EdgeCapacity) -> Self {
-        let EdgeCapacity { cores, connections, upstream_connections } = capacity;
+        let EdgeCapacity { cores, proxy_connections, upstream_connections } = capacity;
         let cores = cores.max(1);
-        // A proxy in front gets this many connections. One of its clients gets only a share of as
-        // many requests, and so cannot keep them all busy.
-        let requests = share::largest(connections);
+        // One client of a proxy gets only a share of these, and so cannot keep all of the proxy's
+        // connections busy.
+        let requests = proxy_connections;
         // Idle connections have descriptors of their own, so that no core waits for another one to
         // close some. The rest is for HTTP/2.
         let idle = upstream_connections.saturating_sub(requests) / 4 * 3;
@@ -68,7 +67,7 @@ impl EdgePools {
 impl Default for EdgePools {
     fn default() -> Self {
         let capacity =
-            EdgeCapacity { cores: 1, connections: 100_000, upstream_connections: 200_000 };
+            EdgeCapacity { cores: 1, proxy_connections: 100_000, upstream_connections: 200_000 };
         Self::new(Pool::new(1 << 30), capacity)
     }
 }

@@ -12,6 +12,7 @@ use crate::body_reader::BodyReading;
 use crate::cut_off;
 use crate::decide::{Decide, EdgeVerdict};
 use crate::exchange::{Edge, Exchange};
+use crate::failure::EdgeError;
 use crate::open_request::{KeptHeaders, OpenRequest};
 use crate::route_table::RouteTable;
 use crate::routing::RoutedRequest;
@@ -45,6 +46,19 @@ impl<D: Decide> Edge<D> {
                 stream::iter(batches).for_each_concurrent(CALLS_MAX, recheck).await;
             }
         });
+    }
+
+    /// Checks a request that took long to upload its body. No recheck saw it meanwhile, and it was
+    /// decided by the routes of its arrival.
+    pub(crate) async fn recheck_upload(&self, watch: &Watch) -> Result<(), EdgeError> {
+        let Some(request) = watch.open_request(self.clock.monotonic()) else { return Ok(()) };
+        let reasons = self.decide.recheck(&[request]).await;
+        match reasons.first() {
+            Some(Some(reason)) => {
+                Err(EdgeError::new(*reason, "access was withdrawn during the request's upload"))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn recheck(&self, requests: &[OpenRequest], watches: &[Rc<Watch>]) {

@@ -19,7 +19,8 @@ const FREE_BODY_BYTES: u64 = 8 * 1_024;
 pub(crate) struct RequestShares {
     pools: Rc<EdgePools>,
     caller: CallerId,
-    /// The memory of an HTTP/2 stream. The bound on connections covers that of HTTP/1.
+    /// The memory of an HTTP/2 stream, or of a long HTTP/1 head. The bound on connections covers the
+    /// rest of HTTP/1.
     stream: Option<Permit>,
     /// The connections that the request occupies.
     connections: Option<Permit>,
@@ -40,8 +41,7 @@ struct CountedPiece {
 
 impl RequestShares {
     #[inline]
-    pub(crate) fn new(pools: &Rc<EdgePools>, stream: Option<Permit>) -> Self {
-        let caller = stream.as_ref().map(Permit::caller).unwrap_or_default();
+    pub(crate) fn new(pools: &Rc<EdgePools>, caller: CallerId, stream: Option<Permit>) -> Self {
         Self { pools: Rc::clone(pools), caller, stream, connections: None }
     }
 
@@ -59,6 +59,13 @@ impl RequestShares {
         if let Some(connections) = &mut self.connections {
             connections.transfer(caller)?;
         }
+        Ok(())
+    }
+
+    /// Counts a long HTTP/1 head, which grows the buffers of its own connection and its upstream's.
+    #[cold]
+    pub(crate) fn hold_long_head(&mut self, head_bytes_max: usize) -> Result<(), ShortageError> {
+        self.stream = Some(self.pools.buffers.take(self.caller, 3 * head_bytes_max)?);
         Ok(())
     }
 

@@ -230,7 +230,9 @@ impl<S> Exchange<'_, S> {
         caller: CallerId,
         ctx: &RoutedRequest<'_>,
     ) -> Result<(), ShortageError> {
-        self.shares.identify(caller)?;
+        if caller != self.shares.caller() {
+            self.shares.identify(caller)?;
+        }
         if let Some(ClientBody::Http2(body)) = &self.unread {
             body.transfer(caller)?;
         }

@@ -138,11 +138,16 @@ impl Watch {
 
     /// The request, if it was also open at the previous call.
     fn lasting_request(&self, now: Monotonic) -> Option<OpenRequest> {
-        let request = self.request.borrow();
-        let request = request.as_ref()?;
-        if !self.is_lasting.replace(true) {
+        if self.request.borrow().is_none() || !self.is_lasting.replace(true) {
             return None;
         }
+        self.open_request(now)
+    }
+
+    /// The request as a recheck needs it, if it was allowed and is still open.
+    pub(crate) fn open_request(&self, now: Monotonic) -> Option<OpenRequest> {
+        let request = self.request.borrow();
+        let request = request.as_ref()?;
         let details = match &request.details {
             Some(details) => RequestDetails::clone(details),
             None => RequestDetails { header_names: Some("".into()), ..RequestDetails::default() },

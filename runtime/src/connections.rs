@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
-use tollgate_core::share::has_room;
+use tollgate_core::share::{self, has_room};
 
 pub use self::handle::{Connection, RequestGuard};
 use crate::events::{self, log};
@@ -93,6 +93,16 @@ impl fmt::Display for Origin {
     }
 }
 
+/// The connections that one address can have at one of these listeners, if it is alone.
+pub const fn largest_share(max: usize, listeners: usize) -> usize {
+    share::largest(max) - reserved(max, listeners) * listeners.saturating_sub(1)
+}
+
+/// The connections that are kept for each listener.
+const fn reserved(max: usize, listeners: usize) -> usize {
+    max / (RESERVED_DIVISOR * listeners)
+}
+
 /// The connections of all listeners that share cores.
 #[derive(Debug)]
 pub(crate) struct Connections {
@@ -144,7 +154,10 @@ impl Connections {
     pub(crate) fn admit(self: &Arc<Self>, listener: usize, peer: Peer) -> Option<Connection> {
         let origin = Origin::from_peer(peer);
         let mut table = self.table();
-        let has_room = has_room(self.max, self.counted(listener) + 1, table.count(origin) + 1);
+        // A load balancer that fills its share at one listener still reaches the others.
+        let is_reserved = self.open(listener) < self.reserved();
+        let own = if is_reserved { 0 } else { table.count(origin) + 1 };
+        let has_room = has_room(self.max, self.counted(listener) + 1, own);
         if !has_room && !self.evict(&mut table, listener, origin) {
             return None;
         }
@@ -205,7 +218,7 @@ impl Connections {
     }
 
     fn reserved(&self) -> usize {
-        self.max / (RESERVED_DIVISOR * self.open.len())
+        reserved(self.max, self.open.len())
     }
 
     /// Evicts a connection of an address that has more than the newcomer, if the policy allows.

@@ -157,7 +157,7 @@ fn listener_keeps_its_reserved_connections() {
 #[test]
 fn concurrent_evictions_are_bounded() {
     let all = Connections::new(1, 64, EvictionPolicy::Any);
-    let peers = (0..64).map(|last| peer(&format!("198.51.100.{last}")));
+    let peers = (0..63).map(|last| peer(&format!("198.51.100.{last}")));
     let conns: Vec<_> = peers.filter_map(|peer| all.admit(0, peer)).collect();
     let newcomers = |from: u8| {
         let admitted = |last: &u8| all.admit(0, peer(&format!("192.0.2.{last}"))).is_some();
@@ -179,4 +179,15 @@ fn an_evicted_connection_drains_alone() {
     assert_eq!((draining(&parts), drain.watch().has_started()), (1, false));
     drain.start();
     assert_eq!(draining(&parts), 4);
+}
+
+#[test]
+fn lone_address_gets_the_largest_share() {
+    for (max, listeners) in [(224, 1), (224, 2), (1_124, 2), (4_096, 5)] {
+        let all = Connections::new(listeners, max, EvictionPolicy::Idle);
+        let admit = || all.admit(0, Peer::Address(([10, 0, 0, 1], 1).into()));
+        let admitted = Vec::from_iter(std::iter::from_fn(admit));
+        let promised = largest_share(max, listeners);
+        assert!((promised..promised + max / 20).contains(&admitted.len()), "{max}, {listeners}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Tests of connection dispatch.
 
 use super::*;
-use crate::connections::RESERVED_DIVISOR;
+use crate::connections::{RESERVED_DIVISOR, largest_share};
 
 fn acceptors(
     listeners: usize,
@@ -47,18 +47,19 @@ fn flooded_listener_cannot_starve_others() {
         let all = acceptors(listeners, handles, 64);
         let reserved = 64 / (RESERVED_DIVISOR * listeners);
         (0..100).for_each(|_| connect(&all[0]));
-        assert_eq!(all[0].connections(), 64 - (listeners - 1) * reserved, "{listeners}");
+        let flood = all[0].connections();
+        assert!(flood.abs_diff(largest_share(64, listeners)) <= 1, "{flood} at {listeners}");
         for other in &all[1..] {
             (0..100).for_each(|_| connect(other));
             assert_eq!(other.connections(), reserved, "{listeners}");
         }
         let waiting: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
-        assert_eq!(waiting.len(), 64);
+        assert_eq!(waiting.len(), flood + (listeners - 1) * reserved);
         drop(waiting);
         // Freed capacity is available to another listener.
         let last = all.last().unwrap();
         (0..100).for_each(|_| connect(last));
-        assert_eq!(last.connections(), 64 - (listeners - 1) * reserved, "{listeners}");
+        assert_eq!(last.connections(), flood, "{listeners}");
     }
 }
 

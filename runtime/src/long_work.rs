@@ -13,8 +13,9 @@ use tokio::task::spawn_blocking;
 use crate::share::{CallerId, Turns};
 use crate::time_slice;
 
-/// The worst JSON of this length takes about as long as the rest of a request.
-const AT_ONCE_BYTES_MAX: usize = 1_024;
+/// The worst JSON of this length takes about as long as two requests. On a busy core, a slice can take
+/// milliseconds to come, which ordinary bodies should not wait for.
+const AT_ONCE_BYTES_MAX: usize = 4 * 1_024;
 
 /// The worst JSON of this length takes about a millisecond, and ordinary JSON less time than the way
 /// to another thread and back.
@@ -33,7 +34,7 @@ pub async fn run<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
 ) -> R {
     if bytes <= SLICE_BYTES_MAX {
-        wait_for_slice(bytes).await;
+        wait_for_slice(caller, bytes).await;
         return work();
     }
     let turn = THREADS.wait(caller).await;
@@ -50,9 +51,9 @@ pub async fn run<R: Send + 'static>(
 }
 
 /// Waits until work on so many bytes may run on this core.
-pub async fn wait_for_slice(bytes: usize) {
+pub async fn wait_for_slice(caller: CallerId, bytes: usize) {
     if bytes > AT_ONCE_BYTES_MAX {
-        time_slice::next().await;
+        time_slice::next_of(caller).await;
     }
 }
 

@@ -3,6 +3,8 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::share::CallerId;
+
 thread_local! {
     /// The owner of the work that this thread is running.
     static OWNER: Cell<Owner> = const { Cell::new(Owner(0)) };
@@ -18,6 +20,13 @@ impl Owner {
     pub fn unique() -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
         Self(NEXT_ID.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// The owner of all of a caller's work, on whichever connection.
+    #[must_use]
+    pub fn from_caller(caller: CallerId) -> Self {
+        // No connection's number reaches the highest bit.
+        Self(caller.to_bits() | 1 << 63)
     }
 
     /// The owner of the running work.

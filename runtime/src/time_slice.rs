@@ -2,19 +2,19 @@
 //!
 //! A core runs one task at a time, so a call with a thousand checks would stall every other
 //! connection. Long work is split, and each piece waits for the [`next`] slice. One slice runs
-//! between two socket polls, round-robin by connection however many calls each has in flight. Short
+//! between two socket polls, round-robin by connection or caller, however many calls each has in flight. Short
 //! calls never wait, and pay only one store.
 //!
 //! Nobody may hold a lock while waiting.
 
 use std::cell::RefCell;
-use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 
 use crate::fair_queue::{self, FairQueue};
 pub use crate::owner::Owner;
+use crate::share::CallerId;
 
 /// Decisions in a slice: about 100 µs.
 pub const SLICE_DECISIONS: usize = 32;
@@ -67,7 +67,16 @@ fn poll_waiters(cx: &mut Context<'_>) -> Poll<()> {
 
 /// Waits for this connection's next time slice. Outside a core, yields once.
 pub async fn next() {
-    match Ticket::take() {
+    wait(Owner::current()).await;
+}
+
+/// [`next`] for a caller that may have many connections, which then take one turn together.
+pub async fn next_of(caller: CallerId) {
+    wait(Owner::from_caller(caller)).await;
+}
+
+async fn wait(owner: Owner) {
+    match Ticket::take(owner) {
         Some(ticket) => poll_fn(|cx| ticket.poll_granted(cx)).await,
         None => tokio::task::yield_now().await,
     }
@@ -75,23 +84,29 @@ pub async fn next() {
 
 /// [`next`] for a `poll` function. It can be polled again after each slice.
 #[derive(Default)]
-pub struct NextSlice(Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>);
+pub struct NextSlice {
+    /// `None` for the current connection.
+    owner: Option<Owner>,
+    waiting: Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>,
+}
 
 impl NextSlice {
+    /// Like [`next_of`].
+    pub fn of(caller: CallerId) -> Self {
+        Self { owner: Some(Owner::from_caller(caller)), waiting: None }
+    }
+
     /// Ready when the slice begins.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let waiting = self.0.get_or_insert_with(|| Box::pin(next()));
+        let owner = self.owner.unwrap_or_else(Owner::current);
+        let waiting = self.waiting.get_or_insert_with(|| Box::pin(wait(owner)));
         ready!(waiting.as_mut().poll(cx));
-        self.0 = None;
+        self.waiting = None;
         Poll::Ready(())
     }
 }
 
-impl fmt::Debug for NextSlice {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("NextSlice").field("is_waiting", &self.0.is_some()).finish()
-    }
-}
+tollgate_core::partial_debug!(NextSlice { owner, .. });
 
 /// Waits for a slice if the call is large enough that many like it would monopolize the core.
 pub async fn wait_if_large(decisions: usize) {
@@ -106,10 +121,10 @@ pub async fn wait_if_large(decisions: usize) {
 struct Ticket(fair_queue::Position);
 
 impl Ticket {
-    fn take() -> Option<Self> {
+    fn take(owner: Owner) -> Option<Self> {
         let (position, scheduler) = RUN_QUEUE.with_borrow_mut(|queue| {
             let queue = queue.as_mut()?;
-            Some((queue.waiting.push(Owner::current(), 0, None), queue.scheduler.take()))
+            Some((queue.waiting.push(owner, 0, None), queue.scheduler.take()))
         })?;
         if let Some(scheduler) = scheduler {
             scheduler.wake();

@@ -64,6 +64,10 @@ impl BufferBudget {
         Self { pool: pool.clone(), caller }
     }
 
+    pub(crate) const fn caller(&self) -> CallerId {
+        self.caller
+    }
+
     /// A pool of its own that no test exhausts.
     #[cfg(test)]
     pub(crate) fn ample() -> Self {

@@ -281,7 +281,7 @@ impl ComposeState<'_> {
         }
         let to_error = |to_error: TransformError| to_error.to_response_error();
         let length = |part: &Part<'_>| if let Part::Success(text) = part { text.len() } else { 0 };
-        long_work::wait_for_slice(parts.iter().map(length).sum()).await;
+        long_work::wait_for_slice(self.buffers.caller(), parts.iter().map(length).sum()).await;
         let merged =
             merge_page(self.compose, &parts).map_err(|_| to_error(TransformError::Json))?;
         let is_gzip = self.caching.borrow().is_gzip;

@@ -7,7 +7,7 @@ pub(super) const DATA: u8 = 0x0;
 pub(super) const HEADERS: u8 = 0x1;
 pub(super) const RESET: u8 = 0x3;
 pub(super) const WINDOW: u8 = 0x8;
-const CONTINUATION: u8 = 0x9;
+pub(super) const CONTINUATION: u8 = 0x9;
 
 pub(super) const END_STREAM: u8 = 0x1;
 const END_HEADERS: u8 = 0x4;
@@ -57,6 +57,11 @@ impl FrameCursor {
         self.left = u32::from_be_bytes([0, first, second, third]) as usize;
         self.filled = 0;
         Some((kind, u32::from_be_bytes(stream) & (u32::MAX >> 1)))
+    }
+
+    /// Whether the frame that [`Self::next`] has just returned ends a header block.
+    pub(super) const fn ends_headers(&self) -> bool {
+        self.head[4] & END_HEADERS != 0
     }
 
     pub(super) fn advance(&mut self, bytes: &[u8]) {

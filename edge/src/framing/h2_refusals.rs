@@ -21,7 +21,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tollgate_core::error_code::ErrorCode;
 
 use super::h2_frames::{
-    DATA, END_STREAM, FrameCursor, HEAD_BYTES, HEADERS, RESET, WINDOW, put_frame, put_head,
+    CONTINUATION, DATA, END_STREAM, FrameCursor, HEAD_BYTES, HEADERS, RESET, WINDOW, put_frame,
+    put_head,
 };
 use super::interim::poll_injected;
 use crate::codes;
@@ -53,11 +54,27 @@ pub(crate) struct Inbound {
     last: Cell<u32>,
     /// The last stream that the library has validated.
     validated: Cell<u32>,
+    /// The last header block, if it has several frames.
+    block: Cell<HeaderBlock>,
     /// Set by every read.
     pub(crate) has_read: Cell<bool>,
 }
 
+/// The state of a header block of several frames, which the library decodes as they arrive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum HeaderBlock {
+    #[default]
+    Complete,
+    Open,
+    InLastFrame,
+}
+
 impl Inbound {
+    /// Whether the library holds the fields of a head whose end has not arrived.
+    pub(crate) fn has_partial_head(&self) -> bool {
+        self.block.get() != HeaderBlock::Complete
+    }
+
     /// Called when a request is accepted: the library has validated all streams so far.
     pub(crate) fn begin(&self) {
         self.validated.set(self.last.get());
@@ -83,6 +100,11 @@ impl<S, F: FnMut(ErrorCode) -> Response<Bytes>> RefusalStream<S, F> {
             if kind == HEADERS {
                 self.seen.last.update(|last| last.max(stream));
             }
+            self.seen.block.set(match kind {
+                HEADERS | CONTINUATION if !self.inbound.ends_headers() => HeaderBlock::Open,
+                CONTINUATION => HeaderBlock::InLastFrame,
+                _ => HeaderBlock::Complete,
+            });
             if kind == WINDOW
                 && stream == 0
                 && self.inbound.left == 4
@@ -95,6 +117,9 @@ impl<S, F: FnMut(ErrorCode) -> Response<Bytes>> RefusalStream<S, F> {
                 *bytes = (increment - withheld).to_be_bytes();
                 self.reserve += withheld;
             }
+        }
+        if self.seen.block.get() == HeaderBlock::InLastFrame && self.inbound.left == 0 {
+            self.seen.block.set(HeaderBlock::Complete);
         }
     }
 

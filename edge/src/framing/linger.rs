@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, ReadBuf};
+use tollgate_runtime::share::CallerId;
 use tollgate_runtime::time_slice::NextSlice;
 
 use super::{Phase, ReadTimer};
@@ -21,7 +22,7 @@ const READ_BYTES: usize = 64 * 1_024;
 const SLICE_BYTES: usize = 4 * READ_BYTES;
 
 /// The state of one lingering close.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Linger {
     bytes: usize,
     slices: usize,
@@ -29,6 +30,10 @@ pub(super) struct Linger {
 }
 
 impl Linger {
+    pub(super) fn new(peer: CallerId) -> Self {
+        Self { bytes: 0, slices: 0, next_slice: NextSlice::of(peer) }
+    }
+
     /// Ready once the client has closed, has paused too long or has sent too much.
     #[inline(never)] // Keeps the buffer off its caller's stack.
     pub(super) fn poll_discard(

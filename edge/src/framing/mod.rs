@@ -374,7 +374,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ValidatingStream<S> {
         // The rest of a body that was refused, too: a client that sends it would else lose its
         // answer.
         if matches!(this.state, State::End | State::Length(_) | State::Chunks(_)) {
-            let linger = this.linger.get_or_insert_default();
+            let peer = this.shared.peer;
+            let linger = this.linger.get_or_insert_with(|| Box::new(Linger::new(peer)));
             ready!(linger.poll_discard(cx, &mut this.stream, &mut this.timer));
         }
         Poll::Ready(Ok(()))

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use tollgate_core::error_code::ErrorCode;
 use tollgate_runtime::connections::{Connection, RequestGuard};
+use tollgate_runtime::share::CallerId;
 
 use super::RefusedHead;
 
@@ -32,6 +33,7 @@ pub(crate) struct FramingState {
     /// Whether the current request waits for its turn.
     is_queued: AtomicBool,
     handle: Connection,
+    pub(super) peer: CallerId,
 }
 
 #[derive(Debug)]
@@ -57,8 +59,8 @@ pub(crate) struct QueuedRequest<'a>(&'a FramingState);
 
 impl FramingState {
     /// Creates the state of this connection.
-    pub(crate) fn new(handle: Connection) -> Self {
-        Self { handle, ..Self::default() }
+    pub(crate) fn new(handle: Connection, peer: CallerId) -> Self {
+        Self { handle, peer, ..Self::default() }
     }
 
     pub(super) fn count_head(&self, length: usize) {

@@ -7,50 +7,53 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::task::Context;
 
+use tollgate_runtime::share::CallerId;
 use tollgate_runtime::time_slice::NextSlice;
 
 use super::stream::{Accepted, STREAM_BYTES, Streams};
 use crate::decide::Decide;
 
 /// The memory of the streams that start in one slice: 16 with short heads, or 3 with the longest.
-const SLICE_BYTES: usize = 17 * STREAM_BYTES;
+const SLICE_BYTES: usize = 18 * STREAM_BYTES;
 
 /// The streams of one connection that have their memory, and no task yet.
-#[derive(Default)]
 pub(super) struct Arrivals {
     waiting: VecDeque<Accepted>,
-    /// The memory of the streams that have started since the connection's task last paused.
-    started_bytes: usize,
+    /// Their memory, until the last one has started.
+    bytes: usize,
     next_slice: NextSlice,
 }
 
 impl Arrivals {
-    /// Starts the stream, unless many have just started.
-    #[inline]
-    pub(super) fn add<D: Decide>(&mut self, stream: Accepted, streams: &Rc<Streams<D>>) {
-        self.started_bytes += stream.bytes();
-        if self.waiting.is_empty() && self.started_bytes <= SLICE_BYTES {
-            streams.start(stream);
-        } else {
-            self.waiting.push_back(stream);
-        }
+    pub(super) fn new(peer: CallerId) -> Self {
+        Self { waiting: VecDeque::new(), bytes: 0, next_slice: NextSlice::of(peer) }
     }
 
-    /// Starts waiting streams whenever the connection gets a slice. Its task calls this last.
+    #[inline]
+    pub(super) fn add(&mut self, stream: Accepted) {
+        self.bytes = self.bytes.saturating_add(stream.bytes());
+        self.waiting.push_back(stream);
+    }
+
+    /// Starts a few streams at once, and more whenever the connection gets a slice.
     #[inline]
     pub(super) fn poll<D: Decide>(&mut self, cx: &mut Context<'_>, streams: &Rc<Streams<D>>) {
-        while !self.waiting.is_empty() && self.next_slice.poll(cx).is_ready() {
-            let mut bytes = 0;
-            while bytes < SLICE_BYTES
+        let is_burst = self.bytes > SLICE_BYTES;
+        while !self.waiting.is_empty() {
+            if is_burst && self.next_slice.poll(cx).is_pending() {
+                return;
+            }
+            let mut started = 0;
+            while started < SLICE_BYTES
                 && let Some(stream) = self.waiting.pop_front()
             {
-                bytes += stream.bytes();
+                started += stream.bytes();
                 streams.start(stream);
             }
-            if self.waiting.is_empty() {
-                self.waiting.shrink_to_fit();
-            }
         }
-        self.started_bytes = 0;
+        self.bytes = 0;
+        if is_burst {
+            self.waiting.shrink_to_fit();
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 mod arrivals;
 mod progress;
+mod sliced_reads;
 mod stream;
 
 use std::cell::{Cell, RefCell};
@@ -16,14 +17,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use h2::server::Builder;
-use h2::{Ping, PingPong};
+use h2::{Ping, PingPong, Reason};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
-use tollgate_runtime::share::CallerId;
 use tollgate_runtime::time_slice::Owner;
 
 use self::arrivals::Arrivals;
+use self::sliced_reads::SlicedReads;
 use self::stream::Streams;
 use crate::connection_context::ConnectionContext;
 use crate::decide::Decide;
@@ -74,7 +75,6 @@ pub(crate) async fn serve<D: Decide>(
         edge,
         conn: Rc::clone(conn),
         owner: Owner::current(),
-        peer: CallerId::from_address(conn.client.peer),
         tasks: TaskTracker::new(),
         bodies: Rc::default(),
         progress: Rc::default(),
@@ -83,6 +83,7 @@ pub(crate) async fn serve<D: Decide>(
     });
     let inbound = Rc::new(Inbound::default());
     let refuse = |refused| streams.edge.refuse(&EdgeError::framing(refused), conn);
+    let stream = SlicedReads::new(stream, conn.peer);
     let stream = MergingStream::from_client(stream, Rc::clone(&streams.bodies));
     let stream = RefusalStream::new(stream, Rc::clone(&inbound), refuse);
     let windows = if is_trusted_proxy { PROXY_WINDOWS } else { CLIENT_WINDOWS };
@@ -92,7 +93,10 @@ pub(crate) async fn serve<D: Decide>(
     conn.interim.set_recipient(Recipient::Http2);
     let mut draining = pin!(conn.draining.started());
     let mut is_closing = false;
-    let mut arrivals = Arrivals::default();
+    let mut arrivals = Arrivals::new(conn.peer);
+    // A few bytes can expand to the most fields that the library decodes, so the worst case counts.
+    let partial_head_bytes = 6 * conn.head_bytes_max;
+    let mut partial_head = streams.edge.pools.buffers.permit(conn.peer);
     let served = poll_fn(|cx| {
         if !is_closing && draining.as_mut().poll(cx).is_ready() {
             is_closing = true;
@@ -102,11 +106,13 @@ pub(crate) async fn serve<D: Decide>(
             let Some((request, respond)) = accepted else { return Poll::Ready(Ok(())) };
             inbound.begin();
             if let Some(stream) = streams.accept(request, respond) {
-                arrivals.add(stream, &streams);
+                arrivals.add(stream);
             }
         }
         arrivals.poll(cx, &streams);
         streams.bodies.count_unread();
+        let head_bytes = if inbound.has_partial_head() { partial_head_bytes } else { 0 };
+        partial_head.resize(head_bytes).map_err(|_| Reason::ENHANCE_YOUR_CALM)?;
         Poll::<Result<(), h2::Error>>::Pending
     });
     tokio::select! {

@@ -20,7 +20,7 @@ use http_body_util::BodyExt as _;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 use tollgate_runtime::boxed::{out_of_line, pin_in_place};
-use tollgate_runtime::share::{CallerId, Permit, ShortageError};
+use tollgate_runtime::share::{Permit, ShortageError};
 use tollgate_runtime::time_slice::Owner;
 
 use super::progress::{TrackedChunk, WriteProgress};
@@ -45,13 +45,14 @@ const INTERIM_BYTES_MAX: usize = 64 * 1024;
 /// Memory of a stream beside its head: its task, its record, and the start of each body.
 pub(super) const STREAM_BYTES: usize = 16 * 1024;
 
+/// Memory of a header beside its text.
+const FIELD_BYTES: usize = 100;
+
 /// The state that the requests of one connection share.
 pub(super) struct Streams<D> {
     pub(super) edge: Rc<Edge<D>>,
     pub(super) conn: Rc<ConnectionContext>,
     pub(super) owner: Owner,
-    /// The caller of a request of which nothing is known yet.
-    pub(super) peer: CallerId,
     pub(super) tasks: TaskTracker,
     pub(super) bodies: Rc<OpenBodies>,
     pub(super) progress: Rc<WriteProgress>,
@@ -93,7 +94,7 @@ impl<D: Decide> Streams<D> {
         respond: SendResponse<TrackedChunk>,
     ) -> Option<Accepted> {
         let (head, body) = request.into_parts();
-        let Ok(memory) = self.edge.pools.buffers.take(self.peer, stream_bytes(&head)) else {
+        let Ok(memory) = self.edge.pools.buffers.take(self.conn.peer, stream_bytes(&head)) else {
             self.refuse(&head, respond);
             return None;
         };
@@ -256,7 +257,7 @@ impl BodyWriter {
 fn stream_bytes(head: &Parts) -> usize {
     let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
     let headers = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
-    STREAM_BYTES + 2 * (target + headers.sum::<usize>())
+    STREAM_BYTES + 2 * (target + headers.sum::<usize>()) + FIELD_BYTES * head.headers.len()
 }
 
 /// The upstream's own code, if it has reset its stream.

@@ -226,7 +226,12 @@ impl TransformError {
                 let message = "the upstream response is too large";
                 (codes::ANSWER_TOO_LONG, message)
             }
-            Self::Buffer(BufferError::Full) => return ShortageError.into(),
+            // No `Retry-After`, because a repeat would run and be billed again.
+            Self::Buffer(BufferError::Full) => (
+                codes::SHORTAGE,
+                "the upstream has handled the request, but this caller's share of the gateway's \
+                 memory has no room for the response; send fewer requests at once",
+            ),
             Self::Buffer(BufferError::Encoding) => {
                 let message = "the upstream response has an unsupported Content-Encoding";
                 (codes::ANSWER_ENCODING, message)

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tollgate_core::time::Monotonic;
 use tollgate_core::traffic::{Outcome, Permit};
-use tollgate_runtime::share;
 
 use super::breaker_permit::{BreakerPermit, HasBreaker as _};
 use super::endpoint::Endpoint;
 use super::load_balancer::Pick;
 use super::pool::SharedClock;
+use super::service::Slot;
 use crate::cut_off::is_cut_off;
 
 /// The latency charged for a failure, so that the balancer prefers the other endpoints at once.
@@ -41,7 +41,7 @@ pub(super) struct InFlightGuard {
     pub(super) is_awaited: bool,
     /// Whether other callers would wait much longer for the response.
     pub(super) has_short_timeout: bool,
-    slot: Option<share::Permit>,
+    slot: Option<Slot>,
 }
 
 /// The failure of a first attempt, which the breaker learns of when the retries are over.
@@ -54,12 +54,7 @@ pub(super) struct DeferredFailure {
 }
 
 impl InFlightGuard {
-    pub(super) fn new(
-        pick: &Pick,
-        slot: Option<share::Permit>,
-        clock: SharedClock,
-        now: Monotonic,
-    ) -> Self {
+    pub(super) fn new(pick: &Pick, slot: Option<Slot>, clock: SharedClock, now: Monotonic) -> Self {
         pick.endpoint.in_flight.fetch_add(1, Relaxed);
         Self {
             permit: BreakerPermit::new(&pick.endpoint, pick.pass, clock, now),
@@ -160,7 +155,7 @@ impl InFlightGuard {
     }
 
     /// Takes the concurrency slot for the next attempt.
-    pub(super) fn take_slot(&mut self) -> Option<share::Permit> {
+    pub(super) fn take_slot(&mut self) -> Option<Slot> {
         self.slot.take()
     }
 

@@ -193,9 +193,9 @@ impl Service {
     }
 
     /// Takes one of the caller's share of the slots, if the service has `max_requests`.
-    pub(super) fn acquire_slot(&self, caller: CallerId) -> Result<Option<Permit>, ShortageError> {
+    pub(super) fn acquire_slot(&self, caller: CallerId) -> Result<Option<Slot>, ShortageError> {
         let Some(max) = self.requests_max else { return Ok(None) };
-        take_slot(&self.live().requests, caller, max).map(Some)
+        Ok(Some(Box::new(take_slot(&self.live().requests, caller, max)?)))
     }
 
     /// Takes the slot of a mirrored request, of which `max` may be in flight.
@@ -250,6 +250,10 @@ impl Service {
         }
     }
 }
+
+/// One of a service's `max_requests`. It is boxed, because every response has room for one, and is
+/// moved several times.
+pub(super) type Slot = Box<Permit>;
 
 /// Few services have such a bound, so the pool is made for its first request. It outlives a reload,
 /// which may change the bound.

@@ -48,6 +48,10 @@ impl CallerId {
         }
     }
 
+    pub(crate) fn to_bits(self) -> u64 {
+        u64::from(self.user) << 32 | u64::from(self.client)
+    }
+
     #[inline]
     fn from_hash(name: impl Hash) -> Self {
         let hash = HASHER.hash_one(name);

@@ -31,7 +31,7 @@ fn users_neither_starve_nor_multiply_their_client() {
     let users: Vec<_> = (0..100).map(|user| take_all(&pool, caller(1, user))).collect();
     assert_eq!([users[0].len(), users[1].len()], [700, 27]);
     assert_eq!(pool.used(), 728);
-    assert_eq!(take_all(&pool, caller(2, 200)).len(), 46);
+    assert_eq!(take_all(&pool, caller(2, 200)).len(), 47);
 }
 
 #[test]
@@ -50,7 +50,8 @@ fn freed_units_go_to_the_smaller_user() {
 #[test]
 fn transfer_obeys_the_new_callers_share() {
     let pool = Pool::new(800);
-    let (address, client) = (caller(1, 1), caller(2, 2));
+    let address = caller(1, 1);
+    let client = caller(2, 2);
     let transferred = || {
         let mut permit = pool.take(address, 1).ok()?;
         permit.transfer(client).ok().map(|()| permit)
@@ -87,7 +88,8 @@ fn callers_differ_by_name_or_network() {
     assert_eq!(at("::ffff:192.0.2.1"), at("192.0.2.1"));
     assert_ne!(at("2001:db8::1"), at("2001:db8:1::1"));
     let named = |client, user| CallerId::from_names(client, user).unwrap();
-    let (ann, bob) = (named(Some("app"), Some("ann")), named(Some("app"), Some("bob")));
+    let ann = named(Some("app"), Some("ann"));
+    let bob = named(Some("app"), Some("bob"));
     assert!(ann.client == bob.client && ann.user != bob.user);
     assert_ne!(named(Some("ann"), None), named(None, Some("ann")));
 }

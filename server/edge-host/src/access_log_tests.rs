@@ -12,7 +12,9 @@ fn add(buffer: &CoreBuffer, key: &'static str, value: &str) {
 #[test]
 fn busy_core_gets_an_early_flush() {
     let handle = LogHandle(Arc::default());
-    let (core, line, mut buffers) = (handle.core_buffer(), "x".repeat(1_024), Vec::new());
+    let core = handle.core_buffer();
+    let line = "x".repeat(1_024);
+    let mut buffers = Vec::new();
     for _ in 0..3 {
         (0..FLUSH_BYTES / line.len()).for_each(|_| add(&core, "path", &line));
         assert!(handle.0.requests.lock().flush);
@@ -43,7 +45,8 @@ impl Write for Disk {
 
 #[test]
 fn full_disk_spoils_only_the_line_that_it_cuts() {
-    let (mut disk, mut is_mid_line) = (Disk { writes: Vec::new(), free: 6 }, false);
+    let mut disk = Disk { writes: Vec::new(), free: 6 };
+    let mut is_mid_line = false;
     let mut rest = &b"one\ntwo\nthree\n"[..];
     write_lines(&mut disk, &mut rest, usize::MAX, &mut is_mid_line).unwrap_err();
     assert_eq!(rest, b"o\nthree\n");
@@ -62,7 +65,8 @@ fn writes_to_a_pipe_are_short_and_end_with_a_line() {
 #[test]
 fn lines_survive_log_rotation() {
     let dir = tempfile::tempdir().unwrap();
-    let (path, moved) = (dir.path().join("log"), dir.path().join("moved"));
+    let path = dir.path().join("log");
+    let moved = dir.path().join("moved");
     let to = LogTarget::File { path: path.clone(), mode: None };
     let mut sink = Sink::open(to.clone()).unwrap();
     sink.write(&[b"1\n".to_vec(), b"2\n".to_vec()]);

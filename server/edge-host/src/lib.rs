@@ -91,10 +91,13 @@ pub struct EdgeSize {
 }
 
 impl EdgeSize {
-    const fn capacity(self) -> EdgeCapacity {
+    const fn capacity(self, listeners: usize) -> EdgeCapacity {
         EdgeCapacity {
             cores: self.cores.count,
-            connections: self.cores.connections_max,
+            proxy_connections: tollgate_runtime::connections::largest_share(
+                self.cores.connections_max,
+                listeners,
+            ),
             upstream_connections: self.upstream_connections,
         }
     }
@@ -118,7 +121,7 @@ impl EdgeServer {
         draining: &DrainSignal,
     ) -> anyhow::Result<Self> {
         let options = size.cores;
-        let pools = EdgePools::new(decider.buffers().clone(), size.capacity());
+        let pools = EdgePools::new(decider.buffers().clone(), size.capacity(all.len()));
         let authorize = AuthzService::new(Arc::clone(decider), Api::Edge).with_full_delay();
         let addresses = addresses(all, draining);
         let clock = Arc::clone(decider.clock());

@@ -51,11 +51,20 @@ fn permit_is_released_on_drop() {
     let budget = MemoryBudget::new(10);
     let held = budget.acquire(7).unwrap();
     assert_eq!((budget.used(), budget.acquire(4).unwrap_err()), (7, BudgetError));
-    assert_eq!((budget.check_capacity(3), budget.check_capacity(4)), (Ok(()), Err(BudgetError)));
+    assert_eq!((budget.check_capacity(2), budget.check_capacity(3)), (Ok(()), Err(BudgetError)));
     drop(held);
     assert_eq!(budget.used(), 0);
-    assert!(budget.acquire(10).is_ok());
+    assert!(budget.acquire(9).is_ok());
     assert_eq!(budget.acquire(usize::MAX).unwrap_err(), BudgetError);
+}
+
+#[test]
+fn one_peer_leaves_room_for_another() {
+    let budget = MemoryBudget::new(8_000);
+    let of_peer = |last| budget.for_peer(Peer::Address(([10, 0, 0, last], 1).into()));
+    let _held = of_peer(1).acquire(7_000).unwrap();
+    assert_eq!(of_peer(1).acquire(100).unwrap_err(), BudgetError);
+    assert!(of_peer(2).acquire(100).is_ok());
 }
 
 #[test]

@@ -30,7 +30,7 @@ const DECIDE: &str = "/tollgate.agent.v1.Agents/Decide";
 /// The least age at which a failure replaces a connection, so that failing calls open few.
 const LINK_AGE_MIN: Duration = Duration::from_secs(1);
 
-/// Single calls on one connection. Beyond a node's 256 streams, slow calls would delay all others.
+/// Single calls on one connection. Beyond the 256 streams of a node of 0.1.4, slow calls would delay all others.
 const CALLS_MAX: usize = 200;
 
 /// Further connections of one core to one node.

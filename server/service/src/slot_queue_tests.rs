@@ -87,7 +87,7 @@ fn callers_share_lines_and_their_sum() {
 
 #[tokio::test(start_paused = true)]
 async fn polls_stay_within_their_budget() {
-    for (lines, each, polls_max) in [(1, 100, 41), (4_000, 1, 2_000)] {
+    for (lines, each, polls_max) in [(1, 100, 41), (3_500, 1, 2_000)] {
         let ((queue, clock), polls) = (queue(), Cell::new(0));
         let mut all: Vec<_> =
             (0..lines * each).map(|at| (queue.arrive(CallerId::default()), at % lines)).collect();

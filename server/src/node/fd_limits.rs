@@ -20,8 +20,9 @@ const HTTP_MAX: usize = 1_000;
 /// Descriptors of a runtime: its poll, its wake-up and what signals need.
 const FDS_PER_RUNTIME: usize = 8;
 
-/// The memory that each connection of the edge needs, as twice the default length of a head.
-const EDGE_CONNECTION_BYTES: usize = 64 << 10;
+/// The process's memory for each connection of the edge. A client can make one take about 48 KiB that
+/// no pool counts, and the connections together get less than half.
+const EDGE_CONNECTION_BYTES: usize = 128 << 10;
 
 /// Descriptors of everything else: standard streams, listeners, the admin socket's own bound of
 /// connections, watches, the data directory, and files that are being read.
@@ -174,7 +175,7 @@ mod tests {
     fn little_memory_bounds_the_edges_connections() {
         assert_eq!(
             FdShares::divide(1 << 20, FdUsers { memory_bytes: 512 << 20, ..EDGE }).edge,
-            8_192
+            4_096
         );
     }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -29,10 +30,17 @@ pub fn request(sender: &Sender, route: &str, headers: &[(&str, &str)], body: &[u
     [head.as_bytes(), b"\r\n", body].concat().into()
 }
 
-/// Keeps one request in flight, on a new connection whenever the last one has ended.
-pub(super) async fn repeat(edge: SocketAddr, request: Bytes, progress: Arc<Progress>) {
+/// Keeps one request in flight, on a new connection whenever the last one has ended. After a
+/// connection without any answer, it waits until `offset` into a second.
+pub(super) async fn repeat(
+    edge: SocketAddr,
+    request: Bytes,
+    offset: Duration,
+    progress: Arc<Progress>,
+) {
     let mut retries = interval(RETRY_INTERVAL);
-    retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    retries.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    retries.reset_after(offset);
     let mut begun = Some(&progress.begun);
     loop {
         let mut is_answered = false;

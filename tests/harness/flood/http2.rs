@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
@@ -14,7 +14,7 @@ use hyper::body::{Body, Frame};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::{Flood, Progress, RETRY_INTERVAL, connect};
 
@@ -79,11 +79,20 @@ impl Streams {
     async fn keep_open(self: Arc<Self>, mut sender: SendRequest<Upload>, progress: Arc<Progress>) {
         let mut retries = interval(RETRY_INTERVAL);
         retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        progress.begun.fetch_add(1, Ordering::Relaxed);
+        let mut begun = Some(&progress.begun);
         loop {
             retries.tick().await;
             let Ok(request) = self.request() else { return };
-            let Ok(response) = sender.send_request(request).await else { continue };
+            let mut response = pin!(sender.send_request(request));
+            let early = timeout(RETRY_INTERVAL, &mut response).await;
+            if let Some(begun) = begun.take() {
+                begun.fetch_add(1, Ordering::Relaxed);
+            }
+            let response = match early {
+                Ok(response) => response,
+                Err(_) => response.await,
+            };
+            let Ok(response) = response else { continue };
             progress.answered.fetch_add(1, Ordering::Relaxed);
             if response.body().size_hint().lower() > u64::from(WINDOW_BYTES) {
                 pending::<()>().await;

@@ -169,8 +169,10 @@ impl Flood {
     pub fn repeat(edge: SocketAddr, request: Bytes, connections: usize) -> Self {
         let progress = Arc::<Progress>::default();
         let mut tasks = JoinSet::new();
-        for request in std::iter::repeat_n(request, connections) {
-            tasks.spawn(http1::repeat(edge, request, Arc::clone(&progress)));
+        for number in 0..connections {
+            // Retries that came all at once would only fill the kernel's queue.
+            let offset = RETRY_INTERVAL.mul_f64(number as f64 / connections as f64);
+            tasks.spawn(http1::repeat(edge, request.clone(), offset, Arc::clone(&progress)));
         }
         Self { progress, width: connections as u64, _tasks: tasks }
     }

@@ -4,15 +4,19 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use ::http::Method;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use tokio::task::JoinSet;
 use tollgate_tests::http::{self, HttpResponse};
+use tollgate_tests::raw_h2::{self, Kind, RawH2};
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::upstream::Upstream;
 use tollgate_tests::wait::{self, Probe};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Gives the buffers 16 MiB, and the edge 512 connections.
+const MEMORY_BYTES: u64 = 64 << 20;
 
 async fn start(upstream: &Upstream, settings: &str) -> anyhow::Result<Tollgate> {
     let sections = format!(
@@ -22,7 +26,7 @@ routes:
   - {{id: api, auth: none, upstream: api}}",
         upstream.address()
     );
-    Tollgate::builder().workers(1).edge("").sections(&sections).start().await
+    Tollgate::builder().workers(1).edge("").memory(MEMORY_BYTES).sections(&sections).start().await
 }
 
 fn is_overflow(response: &HttpResponse) -> bool {
@@ -59,6 +63,47 @@ async fn one_caller_gets_seven_eighths_of_max_requests() -> anyhow::Result<()> {
     wait_for_held(15).await?;
     upstream.hold(false);
     for response in held.join_all().await {
+        assert_eq!(response?.status, 200);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn unfinished_heads_count_against_their_address() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    let node = start(&upstream, "").await?;
+    let mut connections = Vec::new();
+    for _ in 0..100 {
+        let mut connection = RawH2::connect(node.edge_addr()?, &[]).await?;
+        let start = raw_h2::frame(Kind::Headers, 0, 1, &raw_h2::field(":method", "GET"));
+        ensure!(connection.send(&start).await);
+        connections.push(connection);
+    }
+    // Each counts 192 KiB, of the 14 MiB that one address gets.
+    wait::until("closed connections", TIMEOUT, async || {
+        match connections.iter().filter(|it| !it.is_closed()).count() {
+            74 => Probe::Ready(()),
+            open => Probe::NotYet(format!("{open} are open")),
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn long_heads_count_against_their_caller() -> anyhow::Result<()> {
+    let upstream = Upstream::start().await?;
+    let node = start(&upstream, "").await?;
+    let edge = node.edge_addr()?;
+    upstream.hold(true);
+    let mut requests = JoinSet::new();
+    // Each counts 96 KiB, so 149 fit.
+    for _ in 0..150 {
+        requests.spawn(async move { http::get(edge, "/", &[("x", &"x".repeat(9_000))]).await });
+    }
+    let first = requests.join_next().await.context("no request")???;
+    ensure!(is_overflow(&first), "{first:?}");
+    upstream.hold(false);
+    for response in requests.join_all().await {
         assert_eq!(response?.status, 200);
     }
     Ok(())

@@ -24,7 +24,7 @@ use tonic::transport::Endpoint;
 const OTHER_IP: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// A file descriptor limit that leaves each listener fewer than fifty connections.
-const FILES: usize = 220;
+const FILES: usize = 290;
 
 /// More than any listener has then.
 const ATTEMPTS: usize = 60;

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use tokio::net::TcpStream;
+use tollgate_core::share;
 use tollgate_tests::rls::request;
 use tollgate_tests::tollgate::Tollgate;
 use tollgate_tests::wait::{self, Probe};
 
 /// Fewer than the connections that are tried.
-const FILES: usize = 200;
+const FILES: usize = 290;
 
 const ATTEMPTS: usize = 150;
 
@@ -35,7 +36,9 @@ async fn admin_responds_when_listeners_are_full() -> anyhow::Result<()> {
         let is_full = |listener: &str| {
             let open = value(&format!("tollgate_connections{{listener=\"{listener}\"}} "));
             let most = value(&format!("tollgate_connections_max{{listener=\"{listener}\"}} "));
-            open.is_some() && open == most
+            let share = most.and_then(|most| most.parse().ok()).map(share::largest);
+            let open = open.and_then(|open| open.parse::<usize>().ok());
+            share.is_some() && open >= share
         };
         let full = ["decide", "http"].map(is_full);
         if full == [true; 2] { Probe::Ready(()) } else { Probe::NotYet(format!("{full:?}")) }

@@ -33,6 +33,9 @@ use crate::listener::routes::{Admin, BodyLimits};
 /// Calls in flight on one HTTP/2 connection: operators and their dashboards have a few.
 const STREAMS_MAX: u32 = 32;
 
+/// Streams that either side of a connection may reset before it is closed.
+const RESETS_MAX: usize = 256;
+
 /// No maximum age. A connection that loses its certificate or role gets this grace period for calls
 /// in flight, as in a drain.
 const AGE: ConnectionAge = ConnectionAge { max: None, grace: Some(Duration::from_secs(10)) };
@@ -105,7 +108,11 @@ impl AdminConnections {
         let budget = self.budget.for_peer(peer);
         let limits =
             Arc::new(BodyLimits { bounds: self.http1, budget, draining: self.draining.clone() });
-        let http2 = Http2Bounds { streams_max: STREAMS_MAX, ..Http2Bounds::default() };
+        let http2 = Http2Bounds {
+            streams_max: STREAMS_MAX,
+            resets_max: RESETS_MAX,
+            ..Http2Bounds::default()
+        };
         let calls = CallExecutor::new(budget, http2.wait_max);
         let builder = builder(self.http1, http2, calls.clone());
         let service = service_fn(move |request: Request<Incoming>| {

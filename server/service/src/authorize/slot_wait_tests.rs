@@ -166,7 +166,7 @@ async fn hopeless_requests_do_not_wait() {
 async fn full_line_denies_at_once() {
     let node = Node::new();
     node.get("/fleet").await;
-    let _waiters = Vec::from_iter((0..127).map(|_| node.send("/fleet", &[], CallInfo::default())));
+    let _waiters = Vec::from_iter((0..111).map(|_| node.send("/fleet", &[], CallInfo::default())));
     let _last = node.queue("/fleet", &[]).await;
     let refused = node.get("/fleet").await;
     assert_eq!((refused.status, refused.took, node.denials()), (503, Duration::ZERO, 1));

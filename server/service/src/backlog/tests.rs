@@ -134,7 +134,7 @@ fn flood_of_one_caller_leaves_room_for_the_others() {
         add_cost(&backlog, &flooder, 1);
     }
     let kept = backlog.queue.lock().len();
-    assert!((15_000..17_000).contains(&kept), "{kept}");
+    assert!((27_000..29_000).contains(&kept), "{kept}");
     add_cost(&backlog, "acme", 600);
     backlog.push_refund("receipt".to_owned());
     assert_eq!(backlog.queue.lock().len(), kept + 2);
@@ -157,13 +157,13 @@ async fn full_backlogs_are_taken_over_whole() {
     let ended = [backlog_in(dir.path()), backlog_in(dir.path())];
     let mut kept = 0;
     for backlog in &ended {
-        for _ in 0..200 {
+        for _ in 0..400 {
             add_cost(backlog, &client, 600);
         }
         kept += backlog.queue.lock().len();
         backlog.files.get().unwrap().lock().save(&backlog.queue, u64::MAX).unwrap();
     }
-    assert!((300..400).contains(&kept), "{kept}");
+    assert!((560..600).contains(&kept), "{kept}");
     drop(ended);
     let ledger = Ledger { is_up: true, ..Ledger::default() };
     run_for_a_minute(&backlog_in(dir.path()), &ledger).await;

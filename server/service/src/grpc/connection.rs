@@ -54,7 +54,8 @@ const DECODED_HEAD_BYTES_MAX: u32 = 64 << 10;
 /// The resource limits of one HTTP/2 connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http2Bounds {
-    /// Calls in flight on one connection.
+    /// Calls in flight on one connection. Envoy sends up to 1,024 before it has read this bound, and
+    /// fails those that are refused.
     pub streams_max: u32,
     /// Bytes of all headers of a call.
     pub header_bytes_max: u32,
@@ -75,9 +76,9 @@ pub struct Http2Bounds {
 impl Default for Http2Bounds {
     fn default() -> Self {
         Self {
-            streams_max: 256,
+            streams_max: 1_024,
             header_bytes_max: 16 * 1_024,
-            resets_max: 256,
+            resets_max: 1_024,
             ping_after: Duration::from_secs(60),
             ping_timeout: Duration::from_secs(20),
             io_timeouts: IoTimeouts {

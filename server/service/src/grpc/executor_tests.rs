@@ -28,9 +28,9 @@ async fn never(dropped: Rc<Cell<bool>>) {
     std::future::pending::<()>().await;
 }
 
-/// An executor whose next pending call needs budget.
-fn saturated(bytes_max: usize) -> CallExecutor {
-    let calls = CallExecutor::new(MemoryBudget::new(bytes_max), SHORT);
+/// An executor whose next pending call needs budget, of which it may have so many bytes.
+fn saturated(share: usize) -> CallExecutor {
+    let calls = CallExecutor::new(MemoryBudget::new(share + share / 7), SHORT);
     calls.0.waiting.set(FREE_CALLS);
     calls
 }

@@ -7,6 +7,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tollgate_tests::http::connect_from;
 use tollgate_tests::upstream::Upstream;
+use tollgate_tests::wait::{self, Probe};
 
 use super::{Gateways, TIMEOUT};
 use crate::edge::standalone::{StandaloneEdge, config_dir_with};
@@ -100,5 +101,39 @@ async fn block_during_the_upload_applies() -> anyhow::Result<()> {
     all.node.run_json(&["blocks", "create", "--ip", &BLOCKED.to_string(), "--reason", "flood"])?;
     assert_eq!(finish(stream, BODY).await?, 403);
     assert_eq!(upstream.received(), 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn closed_route_gets_no_slow_upload() -> anyhow::Result<()> {
+    let name = "auth::bodies::screening::closed_route_gets_no_slow_upload";
+    let upstream = Upstream::start().await?;
+    let routes = "routes:
+  - {id: plain, match: {hosts: [plain]}, auth: none, upstream: shop}
+  - {id: chat, match: {hosts: [a]}, auth: none, upstream: shop, allow: \"request.body['/model'] == 'small'\"}";
+    let Some(all) = Gateways::start(name, upstream.address(), routes).await? else { return Ok(()) };
+    let edge = all.node.edge_addr()?;
+    let ext_proc = Recipe::new(&[all.node.decide_addr()], upstream.address())?.start().await?;
+    let mut uploads = Vec::new();
+    for front in [edge, ext_proc.address()] {
+        uploads.push(begin(Ipv4Addr::LOCALHOST, front, "").await?);
+        // The upload has been screened once a later request has passed.
+        assert_eq!(finish(begin(Ipv4Addr::LOCALHOST, front, "").await?, BODY).await?, 200);
+    }
+    let mut streamed = TcpStream::connect(edge).await?;
+    streamed.write_all(b"POST / HTTP/1.1\r\nhost: plain\r\ncontent-length: 2\r\n\r\n{").await?;
+    wait::until("the streamed upload", TIMEOUT, async || match upstream.received() {
+        3 => Probe::Ready(()),
+        received => Probe::NotYet(received.to_string()),
+    })
+    .await?;
+    let file = std::fs::read_to_string(all.node.config_file())?;
+    all.node.replace_config(&file.replace(routes, "routes: [{id: closed, auth: deny}]"))?;
+    // A recheck ends this one, so the others are older than its interval.
+    assert!(timeout(TIMEOUT, streamed.read_u8()).await?.is_err());
+    for upload in uploads {
+        assert_eq!(finish(upload, BODY).await?, 403);
+    }
+    assert_eq!(upstream.received(), 3);
     Ok(())
 }

@@ -14,6 +14,7 @@ use tollgate_proto::ext_proc::wire::{
 };
 use tollgate_proto::message;
 use tollgate_tests::memory_usage::anonymous_bytes;
+use tollgate_tests::raw_h2::{self, Kind, RawH2};
 use tollgate_tests::tollgate::Tollgate;
 use tonic::Streaming;
 use tonic::transport::Channel;
@@ -114,5 +115,23 @@ async fn greedy_client_leaves_streams() -> anyhow::Result<()> {
     for number in 200..208 {
         streams.push(open(channel.clone(), number, "192.0.2.2").await?);
     }
+    Ok(())
+}
+
+/// Envoy sends the calls that wait for a connection before it has read the node's settings.
+#[tokio::test]
+async fn burst_on_a_new_connection_is_served() -> anyhow::Result<()> {
+    let node = Tollgate::builder().sections(SECTIONS).start().await?;
+    let head = raw_h2::call_head("/envoy.service.ext_proc.v3.ExternalProcessor/Process");
+    let mut burst = Vec::new();
+    for number in 0..1_024 {
+        burst.extend(raw_h2::frame(Kind::Headers, raw_h2::END_HEADERS, 2 * number + 1, &head));
+    }
+    let mut connection = RawH2::connect(node.decide_addr(), &[]).await?;
+    ensure!(connection.send(&burst).await);
+    let received = connection.finish().await?;
+    let refused_stream = [0, 0, 0, 7];
+    let frames = raw_h2::frames(&received);
+    ensure!(frames.iter().all(|(_, _, _, payload)| *payload != refused_stream), "{frames:?}");
     Ok(())
 }

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderValue};
 use tollgate_auth::{AuthRequest, Denial, Identity, SCREENED_KEY, reasons};
 use tollgate_core::limit::headers::is_list;
 use tollgate_edge::{
-    BodyReading, BufferBudget, BufferError, EdgeError, PromptReader, RequestBody,
+    BodyReading, BufferBudget, BufferError, EdgeError, PromptReader, RECHECK_INTERVAL, RequestBody,
     strip_body_headers,
 };
 use tollgate_proto::authorization::{CheckResponseView, HttpResponseView};
@@ -116,6 +116,8 @@ impl Admission<'_> {
     }
 
     async fn admit(mut self) -> Result<Relay, Stop> {
+        let clock = self.processor.service.decider.clock();
+        let started = clock.monotonic();
         // Only a body's mode shows that Envoy keeps the stream open until the response ends.
         let sees_end =
             matches!(self.upload.modes.response, Streamed | Buffered | FullDuplexStreamed);
@@ -159,6 +161,13 @@ impl Admission<'_> {
             settings,
             response: None,
         };
+        // No recheck has seen a request that was slow to upload, or that waited in a queue.
+        let age = clock.monotonic().since(started);
+        if age >= RECHECK_INTERVAL
+            && let Some(stop) = Box::pin(relay.recheck(self.processor, age)).await
+        {
+            return Err(stop);
+        }
         let has_estimates = self.charges.as_ref().is_some_and(|it| it.has_estimates());
         let response = relay.response_mode(has_estimates);
         self.upload.forward(self.channel, request_edits, metadata, response).await?;

@@ -121,7 +121,7 @@ impl Relay {
     }
 
     /// The response that ends a request whose access was withdrawn.
-    async fn recheck(&self, processor: &Processor, age: Duration) -> Option<Stop> {
+    pub(super) async fn recheck(&self, processor: &Processor, age: Duration) -> Option<Stop> {
         let is_stream = self.response.is_some_and(|kind| kind.is_stream(age));
         let copied = self.copy.as_ref().map(|copy| copied_request(copy, self.address));
         let request = Admitted {
