@@ -36,7 +36,7 @@ const ROUTES: [(&str, &str, &str); 8] = [
     ("chat", "", "limits: [models], upstream: api"),
     ("search", ", query: {version: '1'}", "limits: [searches], upstream: api"),
     ("search", "", "limits: [searches], upstream: api"),
-    ("stalled", "", "upstream: stalled"),
+    ("stalled", "", "upstream: {service: stalled, timeout: off}"),
     ("download", "", "upstream: downloads"),
     ("paced", "", "limits: [paced], upstream: api"),
     ("serial", "", "limits: [serial], upstream: api"),

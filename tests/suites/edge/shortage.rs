@@ -38,7 +38,7 @@ fn is_overflow(response: &HttpResponse) -> bool {
 #[tokio::test]
 async fn one_caller_gets_seven_eighths_of_max_requests() -> anyhow::Result<()> {
     let upstream = Upstream::start().await?;
-    let node = start(&upstream, "circuit_breaker: {max_requests: 16}").await?;
+    let node = start(&upstream, "max_requests: 16").await?;
     let edge = node.edge_addr()?;
     let get = |from: u8| async move {
         let stream = http::connect_from(Ipv4Addr::new(127, 0, 0, from), edge).await?;

@@ -52,6 +52,15 @@ async fn node() -> anyhow::Result<Tollgate> {
     Tollgate::builder().workers(1).open_files(FILES).edge("").sections(ROUTES).start().await
 }
 
+/// Takes the connections that a greedy address has to leave, so that a newcomer must evict one.
+async fn take_the_rest(address: SocketAddr) -> anyhow::Result<Vec<TcpStream>> {
+    let mut held = Vec::new();
+    for last in 10..20 {
+        held.push(connect_from(Ipv4Addr::new(127, 0, 0, last), address).await?);
+    }
+    Ok(held)
+}
+
 /// One address fills an HTTP listener and uses one connection. It gets no more, another address
 /// gets in, and the active connection survives.
 async fn expect_fair_eviction(address: SocketAddr, path: &str) -> anyhow::Result<()> {
@@ -63,6 +72,7 @@ async fn expect_fair_eviction(address: SocketAddr, path: &str) -> anyhow::Result
     }
     let mut further = connect_from(OTHER_IP, address).await?;
     ensure!(send_head(&mut further, path).await.is_err(), "{address} is not full");
+    held.extend(take_the_rest(address).await?);
     wait::until("a newcomer", TIMEOUT, async || {
         if let Err(error) = send_head(&mut used, path).await {
             return Probe::Never(format!("what is used was closed: {error:#}"));
@@ -109,6 +119,7 @@ async fn one_address_cannot_monopolize_decide() -> anyhow::Result<()> {
     for _ in 0..ATTEMPTS {
         held.push(connect_from(OTHER_IP, address).await?);
     }
+    held.extend(take_the_rest(address).await?);
     wait::until("a newcomer", TIMEOUT, async || {
         if let Err(status) = used.should_rate_limit(call()).await {
             return Probe::Never(format!("what is used was closed: {status}"));
