@@ -17,7 +17,6 @@ use http::{HeaderMap, Method, Request, Response, Version};
 use tollgate_core::time::Clock;
 use tollgate_runtime::boxed::out_of_line;
 use tollgate_runtime::share::{CallerId, Permit};
-use tollgate_runtime::time_slice;
 
 use crate::access_record::{AccessRecord, RequestObserver};
 use crate::acme_challenge::{self, ACME_PREFIX};
@@ -38,6 +37,7 @@ use crate::pools::EdgePools;
 use crate::proxies::ClientSource;
 use crate::request_context::{self, NO_HOST, RequestContext, check_method, routing_host};
 use crate::request_shares::RequestShares;
+use crate::request_trace::RequestTrace;
 use crate::response::{RecordGuard, ResponseBody, asterisk_form, response_version, without_body};
 use crate::response_kind::response_kind;
 use crate::route_table::{Route, RouteTable};
@@ -157,11 +157,7 @@ impl<D: Decide> Edge<D> {
         let RecordGuard { record, shares, upload, meter, active, watch, .. } = &mut *guard;
         let active = active.as_ref();
         record.refused_head = active.and_then(ActiveRequest::refused_head).cloned().map(Box::new);
-        record.trace = self.observer.start_trace(&mut head.headers, is_trusted_proxy);
-        if let Some(trace) = &record.trace {
-            trace.inject(&mut head.headers);
-            trace.note_https(conn.client.scheme() == "https");
-        }
+        record.trace = self.start_trace(&mut head.headers, &conn.client, is_trusted_proxy);
         let is_grpc = is_grpc(&head.headers);
         let refused = match active {
             Some(active) => active.refused(),
@@ -194,6 +190,37 @@ impl<D: Decide> Edge<D> {
             ResponseBody::attach_meter(&mut response, meter);
         }
         watch.response.set(response_kind(&response, meter.as_deref()));
+        self.record_response(&mut response, record, is_grpc);
+        if record.method == Method::HEAD && active.is_none() {
+            // Over HTTP/1, hyper omits the body itself.
+            response = without_body(response);
+        }
+        response.body_mut().set_guard(guard);
+        response
+    }
+
+    /// Starts the request's trace if it is sampled, and names it in the request's headers.
+    #[inline]
+    fn start_trace(
+        &self,
+        headers: &mut HeaderMap,
+        client: &Downstream,
+        is_trusted_proxy: bool,
+    ) -> Option<Arc<RequestTrace>> {
+        let trace = self.observer.start_trace(headers, is_trusted_proxy)?;
+        trace.inject(headers);
+        trace.note_https(client.scheme() == "https");
+        Some(trace)
+    }
+
+    /// Gives a response its request's ID and version, and notes its head in the record.
+    #[inline]
+    fn record_response(
+        &self,
+        response: &mut Response<ResponseBody>,
+        record: &mut AccessRecord,
+        is_grpc: bool,
+    ) {
         response.headers_mut().insert(REQUEST_ID, record.id.clone());
         *response.version_mut() = response_version(record.version, response.body());
         if record.reason.is_empty() {
@@ -202,12 +229,6 @@ impl<D: Decide> Edge<D> {
         record.grpc_status = if is_grpc { grpc_status(response.headers()) } else { None };
         record.time_to_headers = self.clock.monotonic().since(record.started);
         record.has_response = true;
-        if record.method == Method::HEAD && active.is_none() {
-            // Over HTTP/1, hyper omits the body itself.
-            response = without_body(response);
-        }
-        response.body_mut().set_guard(guard);
-        response
     }
 
     /// Responds to an HTTP/2 request whose head is not read, and reports it.
@@ -249,13 +270,11 @@ impl<D: Decide> Edge<D> {
         downstream.check_host(normalized_host)?;
         let (client, source) = client_address(downstream, table, &mut headers);
         exchange.record.client = client;
-        if client != downstream.peer {
+        if !matches!(source, ClientSource::Connection) {
             exchange.shares.identify(CallerId::from_address(client))?;
         }
         if exchange.active.is_some_and(ActiveRequest::is_long) {
-            exchange.shares.hold_long_head(conn.head_bytes_max)?;
-            let caller = exchange.shares.caller();
-            out_of_line(|| time_slice::next_of(caller)).await;
+            out_of_line(|| exchange.shares.admit_long_head(conn.head_bytes_max)).await?;
         }
         let path = table.normalize(target, normalized_host, &method, &headers, client);
         let path = path.map_err(request_context::ambiguous_path)?;
@@ -277,19 +296,17 @@ impl<D: Decide> Edge<D> {
         let (matches, route) = found?;
         exchange.record.route = Some(Arc::clone(&route.id));
         let id = exchange.record.id.clone();
-        let (method, path, route_id) = (&method, &path, &route.id);
-        let (host, authority, id, source) = (raw_host, &authority, &id, &source);
         let request = RequestContext {
-            method,
-            path,
-            host,
-            authority,
+            method: &method,
+            path: &path,
+            host: raw_host,
+            authority: &authority,
             matches,
-            route_id,
+            route_id: &route.id,
             client,
             downstream,
-            source,
-            id,
+            source: &source,
+            id: &id,
         };
         // A target with an authority may have an empty path.
         let is_unchanged = matches!(path.path, Cow::Borrowed(_)) && uri.authority().is_none();

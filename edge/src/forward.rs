@@ -217,7 +217,7 @@ fn measure(
         Err(UpstreamError::BodyAborted | UpstreamError::BodyTimeout) => meter.fail(true, None),
         Err(UpstreamError::BodyTooLong) if meter.is_grpc() => meter.fail(true, None),
         Err(UpstreamError::Shortage) if meter.is_grpc() => {
-            meter.fail(record.reached_upstream, None)
+            meter.fail(record.reached_upstream, None);
         }
         Ok(_) | Err(UpstreamError::Deadline) => meter.fail(record.reached_upstream, None),
         Err(error) => {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use tollgate_runtime::share::{CallerId, Permit, ShortageError};
+use tollgate_runtime::time_slice;
 
 use crate::buffer::BufferBudget;
 use crate::pools::EdgePools;
@@ -62,10 +63,14 @@ impl RequestShares {
         Ok(())
     }
 
-    /// Counts a long HTTP/1 head, which grows the buffers of its own connection and its upstream's.
-    #[cold]
-    pub(crate) fn hold_long_head(&mut self, head_bytes_max: usize) -> Result<(), ShortageError> {
+    /// Counts a long HTTP/1 head, which grows the buffers of its own connection and its upstream's,
+    /// and waits for a slice in which to parse it.
+    pub(crate) async fn admit_long_head(
+        &mut self,
+        head_bytes_max: usize,
+    ) -> Result<(), ShortageError> {
         self.stream = Some(self.pools.buffers.take(self.caller, 3 * head_bytes_max)?);
+        time_slice::next_of(self.caller).await;
         Ok(())
     }
 

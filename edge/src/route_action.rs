@@ -224,7 +224,7 @@ impl<S> Exchange<'_, S> {
     }
 
     /// Counts the request for this caller, and takes its connections.
-    #[inline]
+    #[inline(always)] // Every allowed request passes here.
     pub(crate) fn enter_as(
         &mut self,
         caller: CallerId,

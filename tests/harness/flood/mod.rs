@@ -140,17 +140,17 @@ impl Flood {
             upload,
         };
         let repeat = |route: &str, headers: &[(&str, &str)], body: &[u8]| {
-            Self::repeat(edge, request(sender, route, headers, body), BUSY_CONNECTIONS)
+            Self::repeat(edge, &request(sender, route, headers, body), BUSY_CONNECTIONS)
         };
         Ok(match kind {
             Kind::Ordinary => repeat("chat", &[], &chat_body()),
             Kind::StalledBodies => {
                 let whole = request(sender, "chat", &[], &vec![b' '; 10 << 20]);
-                Self::repeat(edge, whole.slice(..whole.len() - 1), BUSY_CONNECTIONS)
+                Self::repeat(edge, &whole.slice(..whole.len() - 1), BUSY_CONNECTIONS)
             }
             Kind::GzipBombs => repeat("chat", &[("content-encoding", "gzip")], &gzip_bomb()?),
             Kind::LongQueries => repeat(&format!("search?{}", query(LONG_BYTES)), &[], &[]),
-            Kind::Connections => Self::repeat(edge, request(sender, "stalled", &[], &[]), 1_200),
+            Kind::Connections => Self::repeat(edge, &request(sender, "stalled", &[], &[]), 1_200),
             Kind::Streams => streams("stalled", 20, Upload::None).start(edge),
             Kind::LongHeads => {
                 let mut streams = streams("stalled", 20, Upload::None);
@@ -166,7 +166,7 @@ impl Flood {
 
     /// Sends these bytes on so many HTTP/1 connections, and again after each answer.
     #[must_use]
-    pub fn repeat(edge: SocketAddr, request: Bytes, connections: usize) -> Self {
+    pub fn repeat(edge: SocketAddr, request: &Bytes, connections: usize) -> Self {
         let progress = Arc::<Progress>::default();
         let mut tasks = JoinSet::new();
         for number in 0..connections {

@@ -198,7 +198,7 @@ impl RequestEncoder {
     }
 }
 
-#[inline]
+#[inline(always)] // A call would cost a fifth as much as its work.
 fn push_header(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b": ");

@@ -126,7 +126,7 @@ impl<'a> Sender<'a> {
                 Box::pin(self.send_all(&source, attempt)).await;
             }
         };
-        sources.for_each_concurrent(None, |source| send(source)).await;
+        sources.for_each_concurrent(None, send).await;
     }
 
     /// Whether the source's oldest undelivered event is due.
