@@ -88,8 +88,9 @@ Benchmarks
   bench failover [ARGS] how long a cluster of three is unavailable when it loses a leader, and how long
                      a node takes to come back
   bench scale [ARGS]    an idle cluster, nine members compared with three, and ten million counters
-  bench neighbours [ARGS] how long a caller waits beside a greedy one on every listener, 60 s; an error if
-                     that is more than three times as long as alone
+  bench neighbours [ARGS] how long a caller waits beside a greedy one on every listener, and beside each
+                     flood of the edge, 10 min; an error if its calls fail, or wait over three times as
+                     long as alone or beside an ordinary flood
   bench start [ARGS] the restart time of a single node with a million API keys
   bench offline [ARGS]
                      `replay` of ten million lines beside GoAccess, and `test` of 1,000 tests
