@@ -138,7 +138,7 @@ impl Downstream {
     }
 
     /// Whether the peer is a trusted proxy.
-    pub(crate) fn is_trusted_proxy(&self, table: &RouteTable) -> bool {
+    pub fn is_trusted_proxy(&self, table: &RouteTable) -> bool {
         self.peer.is_some_and(|peer| self.trusted_proxies(table).contains(peer))
     }
 }

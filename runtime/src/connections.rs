@@ -150,15 +150,23 @@ impl Connections {
         self.open[listener].load(Ordering::Relaxed)
     }
 
+    /// Whether `peer` would get a connection of `listener` without evicting another.
+    pub(crate) fn has_room(&self, listener: usize, peer: Peer) -> bool {
+        self.fits(&self.table(), listener, Origin::from_peer(peer))
+    }
+
+    fn fits(&self, table: &Table, listener: usize, origin: Origin) -> bool {
+        // A load balancer that fills its share at one listener still reaches the others.
+        let is_reserved = self.open(listener) < self.reserved();
+        let own = if is_reserved { 0 } else { table.count(origin) + 1 };
+        has_room(self.max, self.counted(listener) + 1, own)
+    }
+
     /// Registers a connection of `listener`; `None` if there is no capacity for `peer`.
     pub(crate) fn admit(self: &Arc<Self>, listener: usize, peer: Peer) -> Option<Connection> {
         let origin = Origin::from_peer(peer);
         let mut table = self.table();
-        // A load balancer that fills its share at one listener still reaches the others.
-        let is_reserved = self.open(listener) < self.reserved();
-        let own = if is_reserved { 0 } else { table.count(origin) + 1 };
-        let has_room = has_room(self.max, self.counted(listener) + 1, own);
-        if !has_room && !self.evict(&mut table, listener, origin) {
+        if !self.fits(&table, listener, origin) && !self.evict(&mut table, listener, origin) {
             return None;
         }
         table.next += 1;

@@ -6,6 +6,7 @@
 //! kernel's own hashing would load one core with most of them. Limits and eviction are in
 //! `connections.rs`.
 
+mod proxy_wait;
 mod worker;
 
 use std::future::{Future, poll_fn};
@@ -18,6 +19,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+pub use self::proxy_wait::IsProxy;
+use self::proxy_wait::ProxyWait;
 use self::worker::Worker;
 use crate::connections::{Connection, Connections, EvictionPolicy};
 use crate::drain::DrainSignal;
@@ -94,6 +97,7 @@ pub struct Acceptor {
     all: Arc<Connections>,
     /// This listener's index.
     listener: usize,
+    proxies: ProxyWait,
     refused: LogThrottle,
     failed: LogThrottle,
 }
@@ -209,10 +213,17 @@ impl Acceptor {
             cores: Arc::clone(cores),
             all: Arc::clone(all),
             listener,
+            proxies: ProxyWait::default(),
             refused: LogThrottle::default(),
             failed: LogThrottle::default(),
         };
         (0..all.listeners()).map(|listener| Arc::new(build(listener))).collect()
+    }
+
+    /// Names the peers that wait a moment for a connection if the listener is full. Only the first
+    /// call counts.
+    pub fn set_proxies(&self, is_proxy: IsProxy) {
+        self.proxies.is_proxy.get_or_init(|| is_proxy);
     }
 
     /// Accepts connections from any peer, as [`Acceptor::accept_from`].
@@ -257,7 +268,10 @@ impl Acceptor {
                 accepted = poll_fn(|cx| listener.poll(cx)) => accepted,
             };
             match accepted {
-                Ok((stream, peer)) => self.dispatch(stream, peer, &is_allowed),
+                Ok((stream, peer)) => {
+                    self.proxies.wait(peer, || self.all.has_room(self.listener, peer)).await;
+                    self.dispatch(stream, peer, &is_allowed);
+                }
                 // The peer went away, or file descriptors ran out: neither ends the listener.
                 Err(error) => {
                     if let Some(number) = self.failed.count() {

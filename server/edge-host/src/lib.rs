@@ -34,8 +34,8 @@ use tollgate_edge::{
 use tollgate_listen::allow_from::AllowFrom;
 use tollgate_listen::drain::unless_drained;
 use tollgate_listen::tls::{ManagedCert, TlsAcceptor};
-use tollgate_runtime::connections::Connection;
-use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, Options, Serve};
+use tollgate_runtime::connections::{Connection, largest_share};
+use tollgate_runtime::cores::{Acceptor, BoxServe, Cores, IsProxy, Options, Serve};
 use tollgate_runtime::drain::DrainSignal;
 use tollgate_runtime::stream::{Peer, Stream};
 use tollgate_service::authorize::AuthzService;
@@ -94,10 +94,7 @@ impl EdgeSize {
     const fn capacity(self, listeners: usize) -> EdgeCapacity {
         EdgeCapacity {
             cores: self.cores.count,
-            proxy_connections: tollgate_runtime::connections::largest_share(
-                self.cores.connections_max,
-                listeners,
-            ),
+            proxy_connections: largest_share(self.cores.connections_max, listeners),
             upstream_connections: self.upstream_connections,
         }
     }
@@ -155,7 +152,8 @@ impl EdgeServer {
         let log = config.log.as_ref().map(AccessLog::open).transpose();
         let log = log.context("cannot open `listeners.edge.access_log`")?;
         let lines = log.as_ref().map(AccessLog::handle);
-        let (decider, count) = (Arc::clone(decider), addresses.len());
+        let proxies = Vec::from_iter(addresses.iter().map(|it| it.is_proxy(decider)));
+        let decider = Arc::clone(decider);
         let settings = Settings {
             head_bytes_max: config.head_bytes_max,
             drain_timeout: options.drain_max,
@@ -178,7 +176,11 @@ impl EdgeServer {
             };
             addresses.iter().map(serve).collect()
         };
-        Ok(Self { cores: Cores::shared(options, count, None, Box::new(serve))?, log })
+        let cores = Cores::shared(options, all.len(), None, Box::new(serve))?;
+        for (acceptor, is_proxy) in cores.acceptors().iter().zip(proxies) {
+            acceptor.set_proxies(is_proxy);
+        }
+        Ok(Self { cores, log })
     }
 
     /// The acceptor of each address.
@@ -203,6 +205,19 @@ struct ListenerState {
     /// The template for every client of this address.
     client: Downstream,
     draining: DrainSignal,
+}
+
+impl ListenerState {
+    /// Finds its trusted proxies in the configuration of the moment.
+    fn is_proxy(&self, decider: &Arc<Decider>) -> IsProxy {
+        let decider = Arc::clone(decider);
+        let client = self.client.clone();
+        Box::new(move |peer| {
+            let Peer::Address(address) = peer else { return false };
+            let client = Downstream { peer: Some(address.ip().to_canonical()), ..client.clone() };
+            client.is_trusted_proxy(&decider.active().authorization.table)
+        })
+    }
 }
 
 fn addresses(all: &[EdgeListener], draining: &DrainSignal) -> Vec<ListenerState> {
