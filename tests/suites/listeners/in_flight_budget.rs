@@ -1,6 +1,7 @@
 //! Unfinished calls over many connections: their memory is bounded node-wide, excess calls are
 //! refused with a reason, and calls sent in one piece are served.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -28,6 +29,14 @@ const GROWTH_MAX: u64 = 48 << 20;
 /// Connections and calls of an attack: ten times what may wait.
 const CONNECTIONS: u32 = 20;
 const CALLS: u32 = 128;
+
+/// The address of the attacks, and another one.
+const ATTACKER: Ipv4Addr = Ipv4Addr::LOCALHOST;
+const NEIGHBOUR: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+
+/// An attack leaves less of its share than one more of its calls takes, which is 76 KiB. These calls
+/// need more: two are free, and each further one counts 16 KiB.
+const PROBE_CALLS: usize = 8;
 
 const INITIAL_WINDOW: u16 = 4;
 
@@ -79,13 +88,14 @@ async fn wait_refused(fixture: &AttackFixture) -> anyhow::Result<()> {
     refused.await
 }
 
-/// Whether the last of four calls on one connection, each sent in two pieces, is refused for lack
+/// Whether any of [`PROBE_CALLS`] on one connection, each sent in two pieces, is refused for lack
 /// of budget.
-async fn is_over_budget(fixture: &AttackFixture) -> anyhow::Result<bool> {
+async fn is_over_budget(fixture: &AttackFixture, from: Ipv4Addr) -> anyhow::Result<bool> {
     let message = framed(&request("honest", &[("client", "other")]).encode_to_vec());
-    let mut raw = RawGrpc::connect(fixture.decide()).await?;
+    let stream = http::connect_from(from, fixture.decide()).await?;
+    let mut raw = RawGrpc::from_stream(stream, fixture.decide()).await?;
     let mut calls = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..PROBE_CALLS {
         let mut call = raw.open(SHOULD_RATE_LIMIT)?;
         call.send(message.slice(..7)).await?;
         calls.push(call);
@@ -97,7 +107,7 @@ async fn is_over_budget(fixture: &AttackFixture) -> anyhow::Result<bool> {
         call.send(message.slice(7..)).await?;
         let response = call.finish().await?;
         ensure!(response.code == Code::Ok, "{response:?}");
-        is_refused = response.is_undecided_denial();
+        is_refused |= response.is_undecided_denial();
     }
     Ok(is_refused)
 }
@@ -105,24 +115,27 @@ async fn is_over_budget(fixture: &AttackFixture) -> anyhow::Result<bool> {
 #[tokio::test]
 async fn half_sent_messages_are_bounded() -> anyhow::Result<()> {
     let mut fixture = AttackFixture::start(small()).await?;
-    ensure!(!is_over_budget(&fixture).await?);
+    ensure!(!is_over_budget(&fixture, ATTACKER).await?);
     // Half-sent messages end after ten seconds: on a slow machine before anybody has looked.
     let mut found = false;
     for _attempt in 0..3 {
         let half_sent = calls(CALLS, 0, &[0, 0, 0, 0xFF, 0xFF]);
         let held = attack(&mut fixture, CONNECTIONS, &[], &half_sent).await?;
         wait_refused(&fixture).await?;
-        found = is_over_budget(&fixture).await?;
+        ensure!(!is_over_budget(&fixture, NEIGHBOUR).await?, "another address finds no room");
+        found = is_over_budget(&fixture, ATTACKER).await?;
         drop(held);
         if found {
             break;
         }
     }
-    ensure!(found, "whoever comes while the node is full finds room");
+    ensure!(found, "an address that has used up its share finds room");
     // What they held is free again.
-    let free = wait::until("room", CALL_TIMEOUT, async || match is_over_budget(&fixture).await {
-        Ok(false) => Probe::Ready(()),
-        other => Probe::NotYet(format!("{other:?}")),
+    let free = wait::until("room", CALL_TIMEOUT, async || {
+        match is_over_budget(&fixture, ATTACKER).await {
+            Ok(false) => Probe::Ready(()),
+            other => Probe::NotYet(format!("{other:?}")),
+        }
     });
     free.await
 }
@@ -181,7 +194,7 @@ async fn half_sent_http1_bodies_are_bounded() -> anyhow::Result<()> {
             String::from_utf8_lossy(&response[..count]).into_owned()
         });
     }
-    // Ten of them fit; the others are refused at once, long before the ten are given up.
+    // Nine of them fit; the others are refused at once, long before the nine are given up.
     for _ in 0..10 {
         let response = tokio::time::timeout(CALL_TIMEOUT, reading.join_next()).await;
         let response = response.context("no answer")?.context("no connection")??;
