@@ -164,7 +164,7 @@ async fn hpack_bombs_are_bounded() -> anyhow::Result<()> {
     let mut first = call_head(SHOULD_RATE_LIMIT);
     first.extend(indexed_field("c", "d"));
     let first = frame(Kind::Headers, END_HEADERS | END_STREAM, 1, &first);
-    let block = [call_head(SHOULD_RATE_LIMIT), vec![0xBE; 300]].concat();
+    let block = [call_head(SHOULD_RATE_LIMIT), vec![0xBE; 1_800]].concat();
     let bomb = move |index| frame(Kind::Headers, END_HEADERS, stream_id(index + 1), &block);
     flood(&mut fixture, at, first, bomb).await?;
     Ok(())

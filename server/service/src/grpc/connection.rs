@@ -181,8 +181,7 @@ async fn serve(
             connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
         }
         io.cork();
-        // Accepting also sends what is answered. The socket is read until it is empty once, and
-        // tokio's budget bounds that, so this ends.
+        // Accepting also sends what is answered. The cork bounds what is read, so this ends.
         loop {
             calls.poll(cx);
             let mut accepted = 0;

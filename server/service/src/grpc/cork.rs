@@ -1,7 +1,8 @@
 //! Joins the writes of one poll of a connection into one system call, as `TCP_CORK` would.
 //!
 //! `h2` flushes after every call that it accepts and after every large DATA frame, and each flush
-//! would be a system call.
+//! would be a system call. It also decodes all that it can read before it hands out a call, so the
+//! reads of one poll are bounded.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -12,6 +13,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Bytes held back at most. They are the connection's until its peer reads them.
 const BUFFER_BYTES_MAX: usize = 32 * 1_024;
+
+/// Bytes that one poll reads. Each can stand for a header field, and so take 160 bytes of memory
+/// until its call is refused.
+const READ_BYTES_MAX: usize = 64 * 1_024;
 
 thread_local! {
     /// A buffer that no connection of this core uses now, so that idle ones hold none.
@@ -28,6 +33,8 @@ struct State<S> {
     is_corked: bool,
     /// A read was pending since it was corked, so the task is woken for the next.
     is_read_pending: bool,
+    /// Bytes read since it was corked.
+    bytes_read: usize,
     buffer: Vec<u8>,
     /// The buffer's prefix that is written.
     written: usize,
@@ -40,6 +47,7 @@ impl<S: AsyncWrite + Unpin> Cork<S> {
             stream,
             is_corked: false,
             is_read_pending: false,
+            bytes_read: 0,
             buffer,
             written: 0,
         }))
@@ -53,7 +61,9 @@ impl<S: AsyncWrite + Unpin> Cork<S> {
     /// Flushes. If the peer takes only a part, the task is woken when it takes more.
     pub(super) fn uncork(&self, cx: &mut Context<'_>) -> io::Result<()> {
         let state = &mut *self.0.borrow_mut();
-        (state.is_corked, state.is_read_pending) = (false, false);
+        state.is_corked = false;
+        state.is_read_pending = false;
+        state.bytes_read = 0;
         match state.poll_flush(cx) {
             Poll::Ready(result) => result,
             Poll::Pending => Ok(()),
@@ -94,8 +104,17 @@ impl<S: AsyncRead + Unpin> AsyncRead for &Cork<S> {
         if state.is_read_pending {
             return Poll::Pending;
         }
+        if state.bytes_read >= READ_BYTES_MAX {
+            cx.waker().wake_by_ref();
+            state.is_read_pending = true;
+            return Poll::Pending;
+        }
+        let before = buffer.filled().len();
         let read = Pin::new(&mut state.stream).poll_read(cx, buffer);
-        state.is_read_pending = state.is_corked && read.is_pending();
+        if state.is_corked {
+            state.is_read_pending = read.is_pending();
+            state.bytes_read += buffer.filled().len() - before;
+        }
         read
     }
 }
@@ -152,6 +171,23 @@ mod tests {
         assert!(theirs.read(&mut read).now_or_never().is_none());
         poll_fn(|cx| Poll::Ready(cork.uncork(cx))).await.unwrap();
         assert_eq!(theirs.read(&mut read).await.unwrap(), 4);
+    }
+
+    #[tokio::test]
+    async fn one_poll_reads_a_bounded_part() {
+        let (ours, mut theirs) = duplex(4 * READ_BYTES_MAX);
+        theirs.write_all(&vec![0; 4 * READ_BYTES_MAX]).await.unwrap();
+        let cork = Cork::new(ours);
+        for _ in 0..4 {
+            cork.cork();
+            let mut read = 0;
+            let mut part = [0; 16_384];
+            while let Some(count) = (&cork).read(&mut part).now_or_never() {
+                read += count.unwrap();
+            }
+            assert_eq!(read, READ_BYTES_MAX);
+            poll_fn(|cx| Poll::Ready(cork.uncork(cx))).await.unwrap();
+        }
     }
 
     #[tokio::test]
