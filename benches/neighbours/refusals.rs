@@ -52,7 +52,7 @@ pub(super) async fn measure(report: &mut Report) -> anyhow::Result<()> {
     let edge = site.edge;
     let cost = async |route: &str, headers: &[(&str, &str)], body: &[u8]| {
         let request = flood::request(&Sender::Stranger, route, headers, body);
-        let flood = Flood::repeat(edge, &request, CONNECTIONS);
+        let flood = Flood::repeat(edge, &request, CONNECTIONS)?;
         let answered = async {
             tokio::time::sleep(TIME).await;
             Ok(flood.answered())

@@ -45,14 +45,14 @@ pub(super) enum Upload {
 }
 
 impl Streams {
-    pub(super) fn start(self, edge: SocketAddr) -> Flood {
+    pub(super) fn start(self, edge: SocketAddr) -> anyhow::Result<Flood> {
         let progress = Arc::<Progress>::default();
         let streams = Arc::new(self);
-        let mut tasks = JoinSet::new();
+        let mut tasks = Vec::new();
         for _ in 0..streams.connections {
-            tasks.spawn(Arc::clone(&streams).keep_connected(edge, Arc::clone(&progress)));
+            tasks.push(Arc::clone(&streams).keep_connected(edge, Arc::clone(&progress)));
         }
-        Flood { progress, width: (streams.connections * STREAMS) as u64, _tasks: tasks }
+        Flood::run(tasks, progress, streams.connections * STREAMS)
     }
 
     async fn keep_connected(self: Arc<Self>, edge: SocketAddr, progress: Arc<Progress>) {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
+use tokio::runtime::{Builder, Runtime};
 
 pub use self::http1::request;
 use self::http2::{Streams, Upload};
@@ -116,7 +116,8 @@ pub struct Flood {
     progress: Arc<Progress>,
     /// The requests that it tries to keep in flight.
     width: u64,
-    _tasks: JoinSet<()>,
+    /// Sending can keep a thread busy for seconds, which must not delay a neighbour or an upstream.
+    runtime: Option<Runtime>,
 }
 
 #[derive(Debug, Default)]
@@ -130,7 +131,7 @@ impl Flood {
     /// Starts a flood against a site's edge.
     ///
     /// # Errors
-    /// When its requests cannot be built.
+    /// When its requests cannot be built, or its thread cannot start.
     pub fn start(edge: SocketAddr, kind: Kind, sender: &Sender) -> anyhow::Result<Self> {
         tollgate_runtime::files::raise();
         let streams = |route, connections, upload| Streams {
@@ -142,7 +143,7 @@ impl Flood {
         let repeat = |route: &str, headers: &[(&str, &str)], body: &[u8]| {
             Self::repeat(edge, &request(sender, route, headers, body), BUSY_CONNECTIONS)
         };
-        Ok(match kind {
+        match kind {
             Kind::Ordinary => repeat("chat", &[], &chat_body()),
             Kind::StalledBodies => {
                 let whole = request(sender, "chat", &[], &vec![b' '; 10 << 20]);
@@ -161,20 +162,34 @@ impl Flood {
             Kind::UnreadResponses => streams("download", 20, Upload::None).start(edge),
             Kind::RateQueue => streams("paced", 50, Upload::None).start(edge),
             Kind::SlotQueue => streams("serial", 50, Upload::Stalled).start(edge),
-        })
+        }
     }
 
     /// Sends these bytes on so many HTTP/1 connections, and again after each answer.
-    #[must_use]
-    pub fn repeat(edge: SocketAddr, request: &Bytes, connections: usize) -> Self {
+    ///
+    /// # Errors
+    /// When its thread cannot start.
+    pub fn repeat(edge: SocketAddr, request: &Bytes, connections: usize) -> anyhow::Result<Self> {
         let progress = Arc::<Progress>::default();
-        let mut tasks = JoinSet::new();
+        let mut tasks = Vec::new();
         for number in 0..connections {
             // Retries that came all at once would only fill the kernel's queue.
             let offset = RETRY_INTERVAL.mul_f64(number as f64 / connections as f64);
-            tasks.spawn(http1::repeat(edge, request.clone(), offset, Arc::clone(&progress)));
+            tasks.push(http1::repeat(edge, request.clone(), offset, Arc::clone(&progress)));
         }
-        Self { progress, width: connections as u64, _tasks: tasks }
+        Self::run(tasks, progress, connections)
+    }
+
+    fn run(
+        tasks: Vec<impl Future<Output = ()> + Send + 'static>,
+        progress: Arc<Progress>,
+        width: usize,
+    ) -> anyhow::Result<Self> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        for task in tasks {
+            runtime.spawn(task);
+        }
+        Ok(Self { progress, width: width as u64, runtime: Some(runtime) })
     }
 
     /// Waits until it has tried each of its connections and streams.
@@ -196,6 +211,15 @@ impl Flood {
     #[must_use]
     pub fn answered(&self) -> u64 {
         self.progress.answered.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for Flood {
+    fn drop(&mut self) {
+        // Async code may not wait for a runtime's end.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
     }
 }
 
