@@ -29,10 +29,10 @@ struct Case {
 fn cases() -> anyhow::Result<Vec<Case>> {
     let body =
         |name, headers, body| Case { name, route: "chat", query: String::new(), headers, body };
-    let query = |name, bytes| Case {
+    let query = |name, query: String| Case {
         name,
         route: "search",
-        query: format!("?{}", flood::query(bytes)),
+        query: format!("?{query}"),
         headers: &[],
         body: Vec::new(),
     };
@@ -40,9 +40,17 @@ fn cases() -> anyhow::Result<Vec<Case>> {
         body("body of 2 KB", &[], flood::chat_body().into()),
         body("gzip bomb of 19 KB", &[("content-encoding", "gzip")], flood::gzip_bomb()?),
         body("body of 10 MiB", &[], vec![b' '; 10 << 20]),
-        query("query of 2 KB", 2_000),
-        query("query of 30 KB", 30_000),
+        query("query of 2 KB", flood::query(2_000)),
+        query("query of 30 KB", flood::query(30_000)),
+        query("30 KB in one value", format!("q={}", "x".repeat(30_000))),
+        query("2 KB of letters", letters(2_000)),
+        query("30 KB of letters", letters(30_000)),
     ])
+}
+
+/// The costliest query known: as many names as fit, out of order, and read in two syntaxes.
+fn letters(bytes: usize) -> String {
+    "q;w;e;r;t;y;u;i;o;p;a;s;d;f;g;h;j;k;l;z;x;c;v;b;n;".repeat(bytes / 50)
 }
 
 pub(super) async fn measure(report: &mut Report) -> anyhow::Result<()> {

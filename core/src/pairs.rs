@@ -5,12 +5,14 @@
 
 use std::ops::Range;
 
+use memchr::memchr_iter;
+
 use crate::cookie::cookies;
 use crate::lenient_name::{fold_case, is_read_as};
-use crate::query::{Syntax, decode, parameters};
+use crate::query::{Syntax, decode, decode_into, parameters};
 
 /// The letters of a name by which it is sorted.
-const KEY_LETTERS: usize = size_of::<u64>();
+const KEY_LETTERS: u32 = u64::BITS / u8::BITS;
 
 /// The pairs of one request.
 #[derive(Debug, Default)]
@@ -58,9 +60,11 @@ impl Pairs {
     /// Parses the text after a target's `?`.
     pub fn from_query(query: &str) -> Self {
         let mut all = Self { text: String::with_capacity(query.len()), ..Self::default() };
+        all.entries.reserve(memchr_iter(b'&', query.as_bytes()).count() + 1);
+        let has_semicolon = query.contains(';');
         for whole in parameters(query, Syntax::Strict) {
             all.add_parameter(whole.name, whole.value, Split::Always);
-            if whole.text.contains(';') {
+            if has_semicolon {
                 for part in parameters(whole.text, Syntax::Lenient).skip(1) {
                     all.add_parameter(part.name, part.value, Split::Only(Syntax::Lenient));
                 }
@@ -135,10 +139,9 @@ impl Pairs {
     }
 
     fn add_parameter(&mut self, name: &str, value: &str, split: Split) {
-        let name = decode(name);
-        let key = sort_key(&name).0;
-        let name = self.append(&name);
-        let value = self.append(&decode(value));
+        let name = self.append_decoded(name);
+        let key = sort_key(&self.text[name.start as usize..]).0;
+        let value = self.append_decoded(value);
         self.entries.push(Entry { key, decoded_name: name.clone(), name, value, line: 0, split });
     }
 
@@ -165,6 +168,13 @@ impl Pairs {
         start..self.text.len() as u32
     }
 
+    #[inline]
+    fn append_decoded(&mut self, text: &str) -> Range<u32> {
+        let start = self.text.len() as u32;
+        decode_into(text, &mut self.text);
+        start..self.text.len() as u32
+    }
+
     fn sorted(mut self) -> Self {
         self.entries.sort_by_key(|entry| entry.key);
         self
@@ -185,12 +195,12 @@ impl Pair<'_> {
 
 /// The first ASCII letters and digits of a name in one case, and their number.
 fn sort_key(name: &str) -> (u64, u32) {
-    let mut key = [0; KEY_LETTERS];
+    let mut key = 0;
     let mut letters = 0;
     let mut add = |letter: u8| {
         if letter.is_ascii_alphanumeric() && letters < KEY_LETTERS {
-            key[letters] = letter.to_ascii_uppercase();
             letters += 1;
+            key |= u64::from(letter.to_ascii_uppercase()) << (u64::BITS - u8::BITS * letters);
         }
     };
     if name.is_ascii() {
@@ -198,7 +208,7 @@ fn sort_key(name: &str) -> (u64, u32) {
     } else {
         fold_case(name).filter_map(|letter| u8::try_from(letter).ok()).for_each(&mut add);
     }
-    (u64::from_be_bytes(key), letters as u32)
+    (key, letters)
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use memchr::{memchr, memchr2};
+
 use crate::lenient_name::is_read_as;
 
 /// The separators of a query or of a `Cookie` header.
@@ -27,19 +29,37 @@ pub struct Parameter<'a> {
 /// The non-empty parameters. With [`Syntax::Lenient`], one that has a `;` is followed by its parts.
 #[inline]
 pub fn parameters(query: &str, syntax: Syntax) -> impl Iterator<Item = Parameter<'_>> {
-    let mut whole = query.split('&');
-    let mut parts = None;
-    let texts = std::iter::from_fn(move || {
-        parts.as_mut().and_then(Iterator::next).or_else(|| {
-            let text = whole.next()?;
-            parts = (syntax == Syntax::Lenient && text.contains(';')).then(|| text.split(';'));
-            Some(text)
-        })
-    });
-    texts.filter(|text| !text.is_empty()).map(|text| {
-        let (name, value) = text.split_once('=').unwrap_or((text, ""));
-        Parameter { text, name, value }
+    let mut rest = query;
+    let mut parts = "";
+    std::iter::from_fn(move || {
+        let mut text = "";
+        while text.is_empty() {
+            if !parts.is_empty() {
+                text = take_until(&mut parts, b';');
+            } else if !rest.is_empty() {
+                text = take_until(&mut rest, b'&');
+                if syntax == Syntax::Lenient && memchr(b';', text.as_bytes()).is_some() {
+                    parts = text;
+                }
+            } else {
+                return None;
+            }
+        }
+        let mut value = text;
+        let name = take_until(&mut value, b'=');
+        Some(Parameter { text, name, value })
     })
+}
+
+/// Removes and returns the text before an ASCII separator, or all of it.
+#[inline]
+fn take_until<'a>(rest: &mut &'a str, separator: u8) -> &'a str {
+    let Some(at) = memchr(separator, rest.as_bytes()) else {
+        return std::mem::take(rest);
+    };
+    let taken = &rest[..at];
+    *rest = &rest[at + 1..];
+    taken
 }
 
 /// The undecoded values of the parameters whose decoded name is exactly `name`.
@@ -56,28 +76,77 @@ pub fn values_read_as<'a>(query: &'a str, name: &str) -> impl Iterator<Item = Co
 /// Decodes a query name or value; `+` is a space, as in forms. Invalid escapes are left as they
 /// are, and invalid UTF-8 becomes U+FFFD. Not for paths, where `+` is literal.
 pub fn decode(text: &str) -> Cow<'_, str> {
-    if !text.contains(['%', '+']) {
+    if !has_escapes(text) {
         return Cow::Borrowed(text);
     }
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
-    while let [first, others @ ..] = rest {
-        let hex = |at: usize| char::from(*others.get(at)?).to_digit(16);
-        rest = others;
-        match (*first, hex(0).zip(hex(1))) {
-            (b'%', Some((high, low))) => {
-                bytes.push((high << 4 | low) as u8);
-                rest = others.get(2..).unwrap_or_default();
-            }
-            (b'+', _) => bytes.push(b' '),
-            (byte, _) => bytes.push(byte),
-        }
+    let mut decoded = String::with_capacity(text.len());
+    decode_into(text, &mut decoded);
+    Cow::Owned(decoded)
+}
+
+/// Appends what [`decode`] returns.
+#[inline]
+pub(crate) fn decode_into(text: &str, out: &mut String) {
+    if !has_escapes(text) {
+        return out.push_str(text);
     }
-    Cow::Owned(String::from_utf8_lossy_owned(bytes))
+    let mut bytes = decoded_bytes(text);
+    while let Some(byte) = bytes.next() {
+        if !byte.is_ascii() {
+            let mut rest = vec![byte];
+            rest.extend(bytes);
+            return out.push_str(&String::from_utf8_lossy(&rest));
+        }
+        out.push(char::from(byte));
+    }
+}
+
+#[inline]
+fn has_escapes(text: &str) -> bool {
+    memchr2(b'%', b'+', text.as_bytes()).is_some()
+}
+
+#[inline]
+fn decoded_bytes(text: &str) -> impl Iterator<Item = u8> {
+    let mut rest = text.as_bytes();
+    std::iter::from_fn(move || {
+        let byte = *rest.split_off_first()?;
+        if byte == b'%'
+            && let [high, low, others @ ..] = rest
+            && let Some(high) = char::from(*high).to_digit(16)
+            && let Some(low) = char::from(*low).to_digit(16)
+        {
+            rest = others;
+            return Some((high << 4 | low) as u8);
+        }
+        Some(if byte == b'+' { b' ' } else { byte })
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn parameters_are_the_pieces_between_separators(query in "[aé=;&]{0,12}") {
+            let mut expected = Vec::new();
+            for whole in query.split('&') {
+                expected.push(whole);
+                if whole.contains(';') {
+                    expected.extend(whole.split(';'));
+                }
+            }
+            expected.retain(|text| !text.is_empty());
+            let found = Vec::from_iter(parameters(&query, Syntax::Lenient));
+            prop_assert_eq!(Vec::from_iter(found.iter().map(|it| it.text)), expected);
+            for it in found {
+                prop_assert_eq!((it.name, it.value), it.text.split_once('=').unwrap_or((it.text, "")));
+            }
+        }
+    }
 
     #[test]
     fn only_lenient_syntax_splits_semicolons() {
@@ -97,6 +166,7 @@ mod tests {
             ("a+b%2Bc%2bd", "a b+c+d"),
             ("%2541", "%41"),
             ("%C3%A9", "é"),
+            ("a%C3%A9+%41", "aé A"),
             ("é+%C3", "é \u{FFFD}"),
             ("%", "%"),
             ("%4", "%4"),
