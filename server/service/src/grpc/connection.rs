@@ -7,7 +7,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -59,8 +59,9 @@ pub struct Http2Bounds {
     pub streams_max: u32,
     /// Bytes of all headers of a call.
     pub header_bytes_max: u32,
-    /// Streams that the peer opened and reset before they were served; more end the connection. At
-    /// least `streams_max`: a peer may have to give up all of its calls at once.
+    /// Streams that the peer opened and reset before they were served; more end the connection, and
+    /// each call that is served takes one off. At least `streams_max`: a peer may have to give up all
+    /// of its calls at once.
     pub resets_max: usize,
     /// A connection is pinged after this long without a new call…
     pub ping_after: Duration,
@@ -169,6 +170,8 @@ async fn serve(
     let mut connection = handshake.await.map_err(io::Error::other)?;
     let pings = connection.ping_pong().ok_or(io::ErrorKind::Unsupported)?;
     let mut keepalive = Keepalive::new(pings, bounds.ping_after, bounds.ping_timeout);
+    // `h2` counts only the resets that one poll has read, and a flood takes many polls.
+    let mut early_resets: usize = 0;
     poll_fn(|cx| {
         if is_closing.take() {
             connection.graceful_shutdown();
@@ -176,8 +179,9 @@ async fn serve(
         if keepalive.poll_timed_out(cx) {
             connection.abrupt_shutdown(Reason::NO_ERROR);
         }
-        if bodies.fragments.get() > FRAGMENTS_MAX {
+        if bodies.fragments.get() > FRAGMENTS_MAX || early_resets > bounds.resets_max {
             bodies.fragments.set(0);
+            early_resets = 0;
             connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
         }
         io.cork();
@@ -190,7 +194,12 @@ async fn serve(
             {
                 // Ending has flushed.
                 let Some(call) = call else { return Poll::Ready(Ok(())) };
-                let (request, response) = call.map_err(io::Error::other)?;
+                let (request, mut response) = call.map_err(io::Error::other)?;
+                if response.poll_reset(&mut Context::from_waker(Waker::noop())).is_ready() {
+                    early_resets += 1;
+                } else {
+                    early_resets = early_resets.saturating_sub(1);
+                }
                 calls.start(request, response);
                 accepted += 1;
             }
