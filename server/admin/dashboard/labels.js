@@ -119,6 +119,8 @@ export const REASONS = {
   not_ascii: "non-ASCII character in the path",
   not_bool: "policy did not return a boolean",
   ambiguous_route: "request resembles another route",
+  overflow: "caller has used up its share of the buffers",
+  screened: "passed the checks before its body",
   unread_form: "form may override the method",
   edge_too_old: "standalone edge too old",
   proxy_refused: "proxy has no valid token",
