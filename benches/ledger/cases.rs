@@ -49,6 +49,7 @@ impl Charger {
             limit: None,
             label: Label { domain, entries: &entries, named: None },
             first_shared: None,
+            quota_mode: false,
             tier: None,
         };
         self.ledger.charge(&operation, NOW).is_ok()

@@ -1,13 +1,17 @@
 //! The decision: a status for each descriptor and one code for the request.
 
 mod held;
+mod quota_groups;
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::quota_groups::is_over;
+pub use self::quota_groups::{BACKEND_KEY, MODEL_KEY, QuotaGroup};
 use crate::bucket::Outcome;
 use crate::charge::{Charge, HITS_MAX};
+use crate::descriptor::CallMode;
 use crate::limit::{Limit, Mode, Overflow, Quota, SMALL_MAX};
 use crate::plan::{Item, Operation, Plan};
 
@@ -27,8 +31,8 @@ pub struct Status<'a> {
     pub code: Code,
     /// The limit that was counted; absent where none was.
     pub current: Option<CurrentLimit<'a>>,
-    /// Hits left in the window as Envoy's protocol reports them: zero where it is over, `u32::MAX`
-    /// for an unlimited rule.
+    /// Hits left in the window as Envoy's protocol reports them: `u32::MAX` for an unlimited rule,
+    /// and zero where it is over, unless the call [spends nothing](CallMode::Check).
     pub remaining: u64,
     /// Like `remaining`, but the true count even when over the limit.
     pub available: u64,
@@ -36,6 +40,8 @@ pub struct Status<'a> {
     pub quota_mode: bool,
     /// Whether the limit is in shadow mode, and so never denies.
     pub shadow: bool,
+    /// Whether the limit is over, and passes only because it is in shadow mode.
+    pub is_over_in_shadow: bool,
     /// Whether only the holds of other requests deny the hits. Set only for a route's limits.
     pub is_held: bool,
 }
@@ -58,7 +64,7 @@ pub struct CurrentLimit<'a> {
 pub struct Modes {
     /// The whole request passes whatever its descriptors say.
     pub shadow: bool,
-    /// Every descriptor is a quota descriptor, and one without a limit counts as passing.
+    /// Every limit is in quota mode.
     pub quota: bool,
 }
 
@@ -96,7 +102,14 @@ impl<'a> Decision<'a> {
         };
         let status = |item: &Item<'a>| status(&item.into(), limits, outcomes, modes);
         let mut statuses: Vec<_> = plan.items.iter().map(status).collect();
-        let over = is_over(statuses.iter().copied());
+        if plan.mode == CallMode::Check {
+            for status in &mut statuses {
+                status.remaining = status.available;
+            }
+        }
+        let has_over = statuses.iter().any(|status| status.code == Code::OverLimit);
+        let groups = if has_over { plan.quota_groups(modes) } else { Vec::new() };
+        let over = has_over && is_over(statuses.iter().copied(), &groups);
         let overall = if over && !modes.shadow { Code::OverLimit } else { Code::Ok };
         let has_quotas = over && statuses.iter().any(|status| status.quota_mode);
         let is_binding = |operation: &Operation<'_>| {
@@ -112,12 +125,12 @@ impl<'a> Decision<'a> {
         };
         let mut retry_after = binding.filter_map(wait).max();
         if has_quotas {
-            retry_after = retry_after.max(wait_for_any_quota(&statuses));
+            retry_after = retry_after.max(quota_groups::wait_for_any(&statuses, &groups));
         }
         if over && plan.ignores_quota_mode {
             held::mark(plan, outcomes, &mut statuses);
         }
-        let exceeds_limit = over && exceeds(plan, &statuses);
+        let exceeds_limit = over && exceeds(plan, &statuses, &groups);
         Self { overall, shadowed: over && modes.shadow, statuses, retry_after, exceeds_limit }
     }
 
@@ -155,28 +168,20 @@ impl<'a> Decision<'a> {
     }
 }
 
-/// Limits in quota mode deny only together, so the first to recover ends the wait. `None` if one
-/// of them is not over.
-#[cold]
-fn wait_for_any_quota(statuses: &[Status<'_>]) -> Option<Duration> {
-    let recovers = |status: &&Status<'_>| status.current.is_none_or(|it| it.quota.limit > 0);
-    let quotas = statuses.iter().filter(|status| status.quota_mode).filter(recovers);
-    quotas.map(|status| (status.code == Code::OverLimit).then(|| status.wait())).min().flatten()
-}
-
 /// The wait for a limit that allowed a denied request, but has too little left for its retry.
 /// Outside an atomic domain, the hits of such a request stay spent.
 #[cold]
 fn wait_after_spending(operation: &Operation<'_>, outcome: &Outcome) -> Option<Duration> {
     let Charge::Hits(hits) = operation.charge else { return None };
     // With leases, `remaining` is only the holder's slice.
-    let is_binding = operation.limit.is_none_or(|it| !it.quota_mode && it.mode == Mode::Exact);
+    let is_binding =
+        !operation.quota_mode && operation.limit.is_none_or(|it| it.mode == Mode::Exact);
     (is_binding && outcome.remaining < hits && !operation.quota.overflow.is_paired())
         .then(|| operation.quota.wait_for(hits, outcome.reset_after))
 }
 
 /// Whether the request would be over if nothing was spent of any limit.
-fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
+fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>], groups: &[usize]) -> bool {
     let never_passes = |operation: &Operation<'_>, status: &Status<'_>| {
         let is_enforced = operation.limit.is_none_or(|limit| !limit.shadow);
         if operation.quota.overflow == Overflow::Second {
@@ -192,18 +197,24 @@ fn exceeds(plan: &Plan<'_>, statuses: &[Status<'_>]) -> bool {
         Item::Counted(range) => plan.operations.get(range.clone()),
         Item::Unmatched | Item::Unlimited(_) | Item::Replaced => None,
     };
-    is_over(plan.items.iter().zip(statuses).map(|(item, status)| {
+    let on_empty_counters = plan.items.iter().zip(statuses).map(|(item, status)| {
         let is_exceeded =
             operations(item).is_some_and(|all| all.iter().any(|it| never_passes(it, status)));
         let over = status.code == Code::OverLimit && is_exceeded;
         Status { code: if over { Code::OverLimit } else { Code::Ok }, ..*status }
-    }))
+    });
+    is_over(on_empty_counters, groups)
 }
 
 impl Status<'_> {
     /// Whether the descriptor has an enforced limit with no hits left.
     pub const fn is_exhausted(&self) -> bool {
         self.current.is_some() && !self.shadow && self.available == 0
+    }
+
+    /// Whether the descriptor has a limit in quota mode, and so belongs to a [`QuotaGroup`].
+    pub const fn is_in_quota_group(&self) -> bool {
+        self.quota_mode && self.current.is_some()
     }
 
     fn wait(&self) -> Duration {
@@ -222,6 +233,7 @@ impl Status<'_> {
             available: 0,
             quota_mode,
             shadow: false,
+            is_over_in_shadow: false,
             is_held: false,
         }
     }
@@ -244,7 +256,7 @@ impl<'a> From<&Operation<'a>> for LimitInfo<'a> {
             quota: operation.quota,
             name: limit.and_then(|limit| limit.name.as_ref()),
             shadow: limit.is_some_and(|limit| limit.shadow),
-            quota_mode: limit.is_some_and(|limit| limit.quota_mode),
+            quota_mode: operation.quota_mode,
             is_hidden: limit.is_some_and(|limit| limit.is_hidden),
         }
     }
@@ -314,22 +326,9 @@ fn limit_status<'a>(limit: LimitInfo<'a>, outcome: Option<&Outcome>, modes: Mode
         available,
         quota_mode: modes.quota || quota_mode,
         shadow,
+        is_over_in_shadow: over && shadow,
         is_held: false,
     }
-}
-
-/// Over if a normal descriptor is over, or if there are quota descriptors and all of them are over.
-pub(crate) fn is_over<'a>(statuses: impl IntoIterator<Item = Status<'a>>) -> bool {
-    let (mut quotas, mut quotas_over) = (0, 0);
-    for status in statuses {
-        let over = status.code == Code::OverLimit;
-        if !status.quota_mode && over {
-            return true;
-        }
-        quotas += usize::from(status.quota_mode);
-        quotas_over += usize::from(status.quota_mode && over);
-    }
-    quotas > 0 && quotas == quotas_over
 }
 
 /// What one descriptor of a request matched.

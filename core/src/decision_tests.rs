@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::bucket::Bucket;
-use crate::descriptor::Charge;
+use crate::descriptor::{Charge, Entry};
 use crate::key::{DomainTag, Key, KeySecret};
 use crate::limit::{Algorithm, Bound, Unit};
 use crate::plan::Label;
@@ -30,16 +30,25 @@ fn outcome(over: bool, remaining: u64) -> Outcome {
     Outcome { over, before: 0, after: 1, remaining, reset_after, retry_after }
 }
 
-fn operation(limit: &Limit) -> Operation<'_> {
+/// Distinct entries, so that each descriptor is a quota group of its own.
+static ENTRIES: [Entry<'_>; 3] = [
+    Entry { key: "k", value: "0" },
+    Entry { key: "k", value: "1" },
+    Entry { key: "k", value: "2" },
+];
+
+/// The operation at this position of a plan.
+fn operation(limit: &Limit, at: usize) -> Operation<'_> {
     Operation {
         key: Key::from_halves(0, 0),
         quota: Quota::per_unit(10, Unit::Minute),
         charge: Charge::Hits(1),
         domain: DomainTag(0),
         limit: Some(limit),
-        label: Label { domain: "d", entries: &[], named: None },
+        label: Label { domain: "d", entries: &ENTRIES[at..=at], named: None },
         first_shared: None,
         tier: None,
+        quota_mode: limit.quota_mode,
     }
 }
 
@@ -68,7 +77,7 @@ fn decide(all: &[Case], modes: Modes) -> Summary {
             Case::ShadowOver => (&shadow, outcome(true, 0)),
         };
         plan.items.push(Item::Counted(outcomes.len()..outcomes.len() + 1));
-        plan.operations.push(operation(limit));
+        plan.operations.push(operation(limit, outcomes.len()));
         outcomes.push(outcome);
     }
     let decision = Decision::new(&plan, &outcomes, modes);
@@ -119,7 +128,7 @@ fn first_quota_to_recover_ends_the_wait() {
         let (mut plan, mut outcomes) = (Plan::default(), Vec::new());
         for &(limit, seconds) in all {
             plan.items.push(Item::Counted(outcomes.len()..outcomes.len() + 1));
-            plan.operations.push(operation(limit));
+            plan.operations.push(operation(limit, outcomes.len()));
             let retry_after = seconds.map(Duration::from_secs);
             outcomes.push(Outcome { retry_after, ..outcome(seconds.is_some(), 1) });
         }
@@ -132,9 +141,10 @@ fn first_quota_to_recover_ends_the_wait() {
 }
 
 #[test]
-fn unmatched_descriptor_passes_in_quota_mode() {
+fn unmatched_descriptor_is_no_alternative_in_quota_mode() {
     assert_eq!(decide(&[Case::QuotaOver, Case::Unmatched], PLAIN).overall, Code::OverLimit);
-    assert_eq!(decide(&[Case::QuotaOver, Case::Unmatched], QUOTA).overall, Code::Ok);
+    assert_eq!(decide(&[Case::QuotaOver, Case::Unmatched], QUOTA).overall, Code::OverLimit);
+    assert_eq!(decide(&[Case::Unmatched], QUOTA).overall, Code::Ok);
     assert_eq!(decide(&[Case::Over, Case::Ok(1)], QUOTA).overall, Code::Ok);
 }
 
@@ -165,6 +175,7 @@ fn missing_outcome_counts_as_over() {
         limit: Some(&limit),
         label: Label { domain: "d", entries: &[], named: None },
         first_shared: None,
+        quota_mode: false,
         tier: None,
     });
     assert_eq!(Decision::new(&plan, &[], PLAIN).overall, Code::OverLimit);
@@ -234,6 +245,7 @@ fn plan_of(quota: Quota, hits: u64, limit: Option<&Limit>) -> Plan<'_> {
         limit,
         label: Label { domain: "d", entries: &[], named: None },
         first_shared: None,
+        quota_mode: false,
         tier: None,
     };
     Plan { items: vec![Item::Counted(0..1)], operations: vec![operation], ..Plan::default() }

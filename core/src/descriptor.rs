@@ -38,6 +38,19 @@ pub struct Descriptor<'a> {
     pub charge: Option<Charge>,
 }
 
+/// What a rate-limit call does with its hits. Envoy's protocol calls it the request's `quota_mode`,
+/// which has nothing to do with the `quota_mode` of a limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CallMode {
+    /// Judges the hits and spends them.
+    #[default]
+    CheckAndConsume,
+    /// Judges the hits and spends nothing.
+    Check,
+    /// Spends the hits even beyond the limit, because their work is done.
+    Consume,
+}
+
 /// A rate-limit request.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {

@@ -1,7 +1,7 @@
 //! A descriptor entry, the unit that keys are hashed from and rules are matched against.
 
 /// One `key = value` pair of a descriptor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry<'a> {
     /// The pair's key.
     pub key: &'a str,

@@ -3,69 +3,21 @@
 //! Planning spends nothing and knows no time, so `explain` and the decision share it.
 
 mod label;
+mod operation;
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::label::{INLINE_LABEL, LABEL_BYTES_MAX, Label, is_unprintable};
+pub use self::operation::Operation;
 use crate::address::with_counted;
 use crate::bucket::Outcome;
-use crate::descriptor::{Charge, Descriptor, INLINE_DOMAIN, Override, Request};
-use crate::key::{DomainTag, Key};
+use crate::descriptor::{CallMode, Descriptor, INLINE_DOMAIN, Override, Request};
+use crate::key::Key;
 use crate::limit::{
     Bound, Domain, Excess, Limit, LimitSet, NAMED_DOMAIN, OTHER_VALUE, Overflow, Quota, RuleMatch,
-    Thresholds,
 };
-
-/// One charge of one bucket.
-#[derive(Clone, Debug)]
-pub struct Operation<'a> {
-    /// The bucket's key.
-    pub key: Key,
-    /// The quota to enforce.
-    pub quota: Quota,
-    /// Hits to spend, peek or refund.
-    pub charge: Charge,
-    /// Whose share of the store a new bucket counts against.
-    pub domain: DomainTag,
-    /// The configured limit; absent where the caller supplied its own.
-    pub limit: Option<&'a Limit>,
-    /// The key in readable form.
-    pub label: Label<'a>,
-    /// The pattern that stands for the value of the first entry in the key, if buckets share one.
-    pub first_shared: Option<&'a str>,
-    /// The caller's tier, for a metered counter.
-    pub tier: Option<Arc<str>>,
-}
-
-impl Operation<'_> {
-    /// The thresholds of its limit, unless they are the default.
-    #[inline]
-    pub fn thresholds(&self) -> Option<&Thresholds> {
-        self.limit?.thresholds.as_ref()
-    }
-
-    /// Whether it counts in a named limit's counter.
-    #[inline]
-    pub fn is_named(&self) -> bool {
-        self.label.is_named()
-    }
-
-    /// The request's value for one of the keys that its named limit counts by.
-    pub fn named_value(&self, key: &str) -> Option<&str> {
-        let counts_by =
-            self.label.named.map_or(self.is_named(), |it| it.by.iter().any(|by| **by == *key));
-        let entry = self.label.entries.iter().find(|entry| entry.key == key);
-        entry.filter(|_| counts_by).map(|entry| entry.value)
-    }
-
-    /// Whether it returns hits to a named limit's counter. An override in the domain of named
-    /// limits reaches that counter too, if it has the same window.
-    pub fn is_named_refund(&self) -> bool {
-        matches!(self.charge, Charge::Refund(_)) && self.is_named()
-    }
-}
 
 /// What one descriptor matched.
 #[derive(Clone, Debug, PartialEq)]
@@ -97,6 +49,8 @@ pub struct Plan<'a> {
     pub is_indirect: bool,
     /// All its hits are for work that is done, so a limit that is over takes none back from others.
     pub is_late: bool,
+    /// What the call does with its hits.
+    pub mode: CallMode,
 }
 
 impl<'a> Plan<'a> {
@@ -199,10 +153,7 @@ impl<'a> Plan<'a> {
             let key = key.finish(quota.shape(0));
             let charge = request.charge_of(descriptor);
             let label = Label { domain: INLINE_LABEL, entries: descriptor.entries, named: None };
-            let (limit, first_shared) = (None, None);
-            let operation =
-                Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
-            plan.operations.push(operation);
+            plan.operations.push(Operation::new(key, quota, charge, domain, label));
             plan.items.push(Item::Counted(at..at + 1));
         }
         plan
@@ -222,12 +173,16 @@ impl<'a> Plan<'a> {
         let start = self.operations.len();
         let matched = domain.rules.find(entries, |_| ());
         if let Some(Override::PerUnit { requests_per_unit, window }) = descriptor.limit_override {
+            let limits = matched.as_ref().map_or(&[][..], |it| &it.node.limits);
             // An override must not switch a meter off, so it counts beside a billed rule.
-            let keeps_rule =
-                matched.as_ref().is_some_and(|it| it.node.limits.iter().any(is_billed));
+            let keeps_rule = limits.iter().any(is_billed);
             let quota = Quota::per_window(requests_per_unit.into(), window);
-            let index = if keeps_rule { u8::MAX } else { 0 };
-            self.operations.push(override_operation(domain, label, quota, charge, index));
+            let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
+            let key = bucket_key(domain, label, None, &quota, if keeps_rule { u8::MAX } else { 0 });
+            let mut operation = Operation::new(key, quota, charge, domain.tag(), label);
+            operation.quota_mode = limits.iter().any(|limit| limit.quota_mode);
+            operation.close_if_zero();
+            self.operations.push(operation);
             if !keeps_rule {
                 return Item::Counted(start..start + 1);
             }
@@ -271,9 +226,13 @@ impl<'a> Plan<'a> {
             self.is_indirect |= quota.values_max > 0;
             let key =
                 if quota.values_max > 0 { key_of_value(set, label, &quota, key) } else { key };
-            let (domain, limit) = (set.tag(limit), Some(limit));
-            let operation =
-                Operation { key, quota, charge, domain, limit, label, first_shared, tier: None };
+            let mut operation = Operation {
+                limit: Some(limit),
+                first_shared,
+                quota_mode: limit.quota_mode,
+                ..Operation::new(key, quota, charge, set.tag(limit), label)
+            };
+            operation.close_if_zero();
             self.operations.push(operation);
         }
         Item::Counted(start..self.operations.len())
@@ -309,20 +268,6 @@ impl<'a> Plan<'a> {
 
 fn is_billed(limit: &Limit) -> bool {
     matches!(limit.bound, Bound::Limited(quota) if quota.is_billed())
-}
-
-/// The operation of a limit that the caller has supplied.
-fn override_operation<'a>(
-    domain: &Domain,
-    label: Label<'a>,
-    quota: Quota,
-    charge: Charge,
-    index: u8,
-) -> Operation<'a> {
-    let quota = Quota { counts_refused: !domain.options.atomic, ..quota };
-    let key = bucket_key(domain, label, None, &quota, index);
-    let domain = domain.tag();
-    Operation { key, quota, charge, domain, limit: None, label, first_shared: None, tier: None }
 }
 
 /// The key of a limit that bounds the values of each client. Its high half is the client's.

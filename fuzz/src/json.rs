@@ -52,6 +52,7 @@ fn request_json(request: &RateLimitRequest) -> Value {
         "domain": request.domain,
         "descriptors": descriptors,
         "hitsAddend": request.hits_addend,
+        "quotaMode": request.quota_mode,
     })
 }
 

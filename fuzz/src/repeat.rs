@@ -7,7 +7,7 @@ use tollgate_core::descriptor::{Entry, HITS_MAX};
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_core::limit::{Bound, Domain};
 use tollgate_proto::rls::rate_limit_response::{Code, DescriptorStatus};
-use tollgate_proto::rls::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
+use tollgate_proto::rls::{QuotaMode, RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
 use tollgate_service::error::CallError;
 
 use crate::fixture::Fixture;
@@ -88,6 +88,10 @@ fn count(
     admitted: &mut BTreeMap<BucketId, u64>,
 ) {
     if request.descriptors.iter().any(|descriptor| descriptor.is_negative_hits) {
+        return;
+    }
+    // A check admits the same hits again and again.
+    if request.quota_mode() == QuotaMode::Check {
         return;
     }
     let active = fixture.active();

@@ -35,6 +35,7 @@ pub fn rls_view(data: &[u8]) {
         (&*message.domain, message.hits_addend.into())
     );
     assert_eq!(descriptors, expected);
+    assert_eq!(view.quota_mode(), message.quota_mode);
 }
 
 /// ext_authz's `CheckRequest`.

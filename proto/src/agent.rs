@@ -6,7 +6,7 @@ use std::time::Duration;
 
 pub use generated::*;
 use tollgate_core::decision::{self, Code, CurrentLimit, Decision};
-use tollgate_core::descriptor::{self as core, Charge, Entry, Override};
+use tollgate_core::descriptor::{self as core, CallMode, Charge, Entry, Override};
 use tollgate_core::limit::Quota;
 use tollgate_core::time::{Now, saturating_nanos};
 
@@ -93,6 +93,26 @@ impl Descriptor {
     }
 }
 
+impl DecideRequest {
+    /// The request of a call in `domain` with this mode. All other fields have their defaults.
+    pub fn in_mode(domain: &str, mode: CallMode) -> Self {
+        let domain = domain.to_owned();
+        match mode {
+            CallMode::CheckAndConsume => Self { domain, ..Self::default() },
+            CallMode::Check => Self { checked_domain: domain, ..Self::default() },
+            CallMode::Consume => Self { domain, consumes: true, ..Self::default() },
+        }
+    }
+
+    /// The arguments of [`Self::in_mode`].
+    pub fn domain_and_mode(&self) -> (&str, CallMode) {
+        if !self.checked_domain.is_empty() {
+            return (&self.checked_domain, CallMode::Check);
+        }
+        (&self.domain, if self.consumes { CallMode::Consume } else { CallMode::CheckAndConsume })
+    }
+}
+
 impl DecideResponse {
     /// The response for a decision taken at `at`.
     pub fn new(decision: &Decision<'_>, at: Now) -> Self {
@@ -111,6 +131,7 @@ impl DecideResponse {
             available_64: large::split(status.available).1,
             quota_mode: status.quota_mode,
             shadow: status.shadow,
+            is_over_in_shadow: status.is_over_in_shadow,
             is_held: status.is_held,
             hidden: status.current.is_some_and(|current| current.is_hidden),
         };
@@ -155,6 +176,7 @@ impl DecideResponse {
                 available,
                 quota_mode,
                 shadow,
+                is_over_in_shadow: status.is_over_in_shadow,
                 is_held,
             })
         };

@@ -96,6 +96,7 @@ impl<'a> ParsedCheck<'a> {
                 limit: Some(limit),
                 label: Label { domain: &self.domain, entries, named: None },
                 first_shared: None,
+                quota_mode: limit.quota_mode,
                 tier: None,
             });
         }

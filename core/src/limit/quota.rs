@@ -166,6 +166,12 @@ impl Quota {
         self.window.is_endless() || self.rollover.is_some()
     }
 
+    /// Whether no hit can ever pass, and none goes on a bill.
+    #[inline]
+    pub const fn is_closed(&self) -> bool {
+        self.limit == 0 && !self.is_unlimited() && !self.is_billed() && !self.has_balance()
+    }
+
     /// Whether the ledger chooses the counter of a charge, or its hits.
     #[inline]
     pub const fn is_indirect(&self) -> bool {

@@ -26,9 +26,8 @@ impl Combiner {
             let charges = charges.get(range).unwrap_or_default();
             charges.iter().map(|charge| LimitInfo::from(charge.as_ref()))
         };
-        let items = self.items.iter();
-        let over = is_over(items.map(|item| status(item, limits, outcomes, self.modes)));
-        self.modes.shadow || !over
+        let statuses = self.items.iter().map(|item| status(item, limits, outcomes, self.modes));
+        self.modes.shadow || !is_over(statuses, &self.quota_groups)
     }
 
     /// The status of each item.

@@ -28,7 +28,8 @@ impl Plan<'_> {
     /// How the outcomes of the plan's operations combine.
     pub fn combiner(&self, modes: Modes) -> Combiner {
         let items = self.items.iter().map(DescriptorMatch::from).collect();
-        Combiner { items, modes: modes.for_plan(self) }
+        let modes = modes.for_plan(self);
+        Combiner { items, modes, quota_groups: self.quota_groups(modes) }
     }
 
     /// For each operation: whether its descriptor fixes the cost, whatever the commit reports.
@@ -63,7 +64,7 @@ impl Operation<'_> {
             tier: self.tier.clone(),
             thresholds: self.thresholds().cloned(),
             shadow: self.limit.is_some_and(|limit| limit.shadow),
-            quota_mode: self.limit.is_some_and(|limit| limit.quota_mode),
+            quota_mode: self.quota_mode,
         }
     }
 

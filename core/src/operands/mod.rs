@@ -147,4 +147,7 @@ pub struct Combiner {
     pub items: Vec<DescriptorMatch>,
     /// Modes of combining.
     pub modes: Modes,
+    /// For each descriptor, the number of its [`QuotaGroup`](crate::decision::QuotaGroup). If this is
+    /// empty, each quota descriptor is a group, even one without a limit.
+    pub quota_groups: Vec<usize>,
 }

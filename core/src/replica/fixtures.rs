@@ -90,7 +90,7 @@ pub(crate) fn charge_op(limit: u64, charge: Charge) -> ChargeOp {
 /// One descriptor for each charge.
 pub(super) fn combiner(charges: usize) -> Combiner {
     let items = (0..charges).map(|at| DescriptorMatch::Counted(at..at + 1)).collect();
-    Combiner { items, modes: Modes::default() }
+    Combiner { items, modes: Modes::default(), quota_groups: Vec::new() }
 }
 
 pub(crate) fn call(command: Command) -> Call {

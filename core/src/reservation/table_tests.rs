@@ -35,7 +35,7 @@ fn reservation(id: ReservationId, expiry: u64, parts: usize) -> Reservation {
         id,
         expiry,
         parts: vec![part; parts],
-        combiner: Combiner { items: Vec::new(), modes: Modes::default() },
+        combiner: Combiner { items: Vec::new(), modes: Modes::default(), quota_groups: Vec::new() },
     }
 }
 

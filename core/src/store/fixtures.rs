@@ -143,6 +143,7 @@ pub(super) fn operation(limit: Limit, charge: Charge) -> Operation<'static> {
         limit: None,
         label: Label { domain: limit.0, entries: ENTRIES, named: None },
         first_shared: None,
+        quota_mode: false,
         tier: None,
     }
 }

@@ -36,6 +36,7 @@ fn hit(shard: &mut Shard, quota: Quota, hits: u64, now: Now) -> Outcome {
         limit: None,
         label: Label { domain: "d", entries: ENTRIES, named: None },
         first_shared: None,
+        quota_mode: false,
         tier: None,
     };
     shard.charge(&operation, &[operation.key], now).unwrap()
@@ -104,6 +105,7 @@ fn bucket_survives_sweep_until_rollback() {
             limit: None,
             label: Label { domain, entries: ENTRIES, named: None },
             first_shared: None,
+            quota_mode: false,
             tier: None,
         };
         // The refund makes the bucket sweepable, and the new bucket triggers a sweep.

@@ -20,6 +20,18 @@ pub struct Preview {
     pub outcomes: Vec<Outcome>,
 }
 
+impl Preview {
+    /// The verdict that each charge would get, with the state of its bucket as it is.
+    pub fn unspent(&self) -> Vec<Outcome> {
+        let judge = |(peeked, charged): (&Outcome, &Outcome)| Outcome {
+            over: charged.over,
+            retry_after: charged.retry_after,
+            ..*peeked
+        };
+        self.peeked.iter().zip(&self.outcomes).map(judge).collect()
+    }
+}
+
 /// Previews the charges at `now`. The first closure returns a key's bucket and holds. If `passes`
 /// rejects the outcomes, admitted charges report the uncharged state, as in
 /// [`charge_all_or_none`](super::charge_all_or_none). For independent charges, `passes` always

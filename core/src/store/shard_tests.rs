@@ -49,6 +49,7 @@ impl Store {
             limit: None,
             label: Label { domain: "d", entries: &entries, named: None },
             first_shared: None,
+            quota_mode: false,
             tier: None,
         };
         self.shard.charge(&operation, &[operation.key], now)
@@ -254,6 +255,7 @@ fn request_never_evicts_its_own_buckets() {
         limit: None,
         label: Label { domain: "d", entries: &entries, named: None },
         first_shared: None,
+        quota_mode: false,
         tier: None,
     };
     let both = [a, operation.key];

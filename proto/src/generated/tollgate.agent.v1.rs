@@ -64,6 +64,13 @@ pub struct DecideRequest {
     /// descriptors, and so charges nothing twice.
     #[prost(message, repeated, tag = "20")]
     pub late_descriptors: ::prost::alloc::vec::Vec<Descriptor>,
+    /// Whether the call has the mode CONSUME, so that its hits count even beyond their limits.
+    #[prost(bool, tag = "21")]
+    pub consumes: bool,
+    /// Instead of `domain`, that of a call with the mode CHECK, which spends nothing. A node of 0.1.4
+    /// sees no domain, and so refuses the call instead of charging it.
+    #[prost(string, tag = "22")]
+    pub checked_domain: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Descriptor {
@@ -163,6 +170,9 @@ pub struct Status {
     /// Whether only the holds of other requests deny the hits.
     #[prost(bool, tag = "12")]
     pub is_held: bool,
+    /// Whether the limit is over, and passes only because it is in shadow mode.
+    #[prost(bool, tag = "13")]
+    pub is_over_in_shadow: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RenewRequest {

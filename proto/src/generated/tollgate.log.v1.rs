@@ -303,6 +303,9 @@ pub struct Combiner {
     pub shadow: bool,
     #[prost(bool, tag = "3")]
     pub quota: bool,
+    /// For each item, the number of its quota group. Empty below feature level 24.
+    #[prost(uint32, repeated, tag = "4")]
+    pub quota_groups: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescriptorMatch {

@@ -45,6 +45,8 @@ struct Request {
     descriptors: Option<Vec<Object<Descriptor>>>,
     #[serde(alias = "hitsAddend")]
     hits_addend: Option<Unsigned<u32>>,
+    #[serde(alias = "quotaMode")]
+    quota_mode: Option<ModeNumber>,
 }
 
 #[derive(Deserialize)]
@@ -80,23 +82,43 @@ struct UnitNumber(i32);
 
 impl<'de> Deserialize<'de> for UnitNumber {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(UnitVisitor).map(Self)
+        let visitor = EnumVisitor {
+            expected: "one of the units SECOND, MINUTE, HOUR, DAY, WEEK, MONTH or YEAR",
+            number_of: |name| Unit::from_str_name(name).map(i32::from),
+        };
+        deserializer.deserialize_any(visitor).map(Self)
     }
 }
 
-struct UnitVisitor;
+/// The same for a quota mode.
+struct ModeNumber(i32);
 
-impl Visitor<'_> for UnitVisitor {
+impl<'de> Deserialize<'de> for ModeNumber {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let visitor = EnumVisitor {
+            expected: "one of the quota modes DEFAULT, CHECK_AND_CONSUME, CHECK or CONSUME",
+            number_of: |name| {
+                rls::QuotaMode::ALL.into_iter().find(|it| it.name() == name).map(i32::from)
+            },
+        };
+        deserializer.deserialize_any(visitor).map(Self)
+    }
+}
+
+struct EnumVisitor {
+    expected: &'static str,
+    number_of: fn(&str) -> Option<i32>,
+}
+
+impl Visitor<'_> for EnumVisitor {
     type Value = i32;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("one of the units SECOND, MINUTE, HOUR, DAY, WEEK, MONTH or YEAR")
+        f.write_str(self.expected)
     }
 
     fn visit_str<E: de::Error>(self, name: &str) -> Result<i32, E> {
-        Unit::from_str_name(name)
-            .map(i32::from)
-            .ok_or_else(|| E::invalid_value(de::Unexpected::Str(name), &self))
+        (self.number_of)(name).ok_or_else(|| E::invalid_value(de::Unexpected::Str(name), &self))
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> Result<i32, E> {
@@ -115,6 +137,7 @@ impl Request {
             domain: self.domain.unwrap_or_default(),
             descriptors: descriptors.into_iter().map(|Object(one)| one.into_wire()).collect(),
             hits_addend: self.hits_addend.map_or(0, |hits| hits.0),
+            quota_mode: self.quota_mode.map_or(0, |mode| mode.0),
         })
     }
 }

@@ -25,10 +25,16 @@ struct Response<'a> {
     statuses: Vec<Status<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     response_headers_to_add: Vec<Header<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    request_headers_to_add: Vec<Header<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     dynamic_metadata: Option<Json>,
+    #[serde(skip_serializing_if = "is_default_mode")]
+    quota_mode: &'static str,
 }
 
+/// It omits `shadowOverLimit`: the reference never sends it, and its callers' parsers of protobuf
+/// JSON refuse a field that they do not know.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Status<'a> {
@@ -71,7 +77,9 @@ impl<'a> Response<'a> {
             overall_code: response.overall_code().as_str_name(),
             statuses: response.statuses.iter().map(Status::from_wire).collect(),
             response_headers_to_add: response.response_headers_to_add.iter().map(header).collect(),
+            request_headers_to_add: response.request_headers_to_add.iter().map(header).collect(),
             dynamic_metadata: response.dynamic_metadata.as_ref().map(object),
+            quota_mode: response.quota_mode().name(),
         }
     }
 }
@@ -115,7 +123,11 @@ fn number_json(number: f64) -> Json {
     if is_whole { (number as i64).into() } else { number.into() }
 }
 
-/// The name of every enum's zero value here.
+fn is_default_mode(name: &str) -> bool {
+    name == rls::QuotaMode::Default.name()
+}
+
+/// The name of the zero value of codes and units.
 fn is_unknown(name: &str) -> bool {
     name == "UNKNOWN"
 }

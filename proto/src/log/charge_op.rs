@@ -86,6 +86,10 @@ impl TryFrom<wire::HoldOp> for HoldOp {
     }
 }
 
+fn write_index(index: usize) -> u32 {
+    u32::try_from(index).unwrap_or(u32::MAX)
+}
+
 impl From<&Combiner> for wire::Combiner {
     fn from(combiner: &Combiner) -> Self {
         let Modes { shadow, quota } = combiner.modes;
@@ -93,6 +97,7 @@ impl From<&Combiner> for wire::Combiner {
             items: combiner.items.iter().map(wire::DescriptorMatch::from).collect(),
             shadow,
             quota,
+            quota_groups: combiner.quota_groups.iter().copied().map(write_index).collect(),
         }
     }
 }
@@ -101,24 +106,28 @@ impl TryFrom<wire::Combiner> for Combiner {
     type Error = MalformedError;
 
     fn try_from(combiner: wire::Combiner) -> Result<Self, MalformedError> {
-        let wire::Combiner { items, shadow, quota } = combiner;
+        let wire::Combiner { items, shadow, quota, quota_groups } = combiner;
+        if !quota_groups.is_empty() && quota_groups.len() != items.len() {
+            let found = quota_groups.len() as u64;
+            return Err(MalformedError::OutOfRange { what: "combiner.quota_groups", found });
+        }
         Ok(Self {
             items: read_all(ITEMS_MAX, "descriptors", items)?,
             modes: Modes { shadow, quota },
+            quota_groups: quota_groups.into_iter().map(|number| number as usize).collect(),
         })
     }
 }
 
 impl From<&DescriptorMatch> for wire::DescriptorMatch {
     fn from(item: &DescriptorMatch) -> Self {
-        let number = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
         let (kind, range) = match item {
             DescriptorMatch::Unmatched => (Kind::Unmatched, &(0..0)),
             DescriptorMatch::Unlimited => (Kind::Unlimited, &(0..0)),
             DescriptorMatch::Counted(range) => (Kind::Counted, range),
         };
         let Range { start, end } = *range;
-        Self { kind: kind.into(), start: number(start), end: number(end) }
+        Self { kind: kind.into(), start: write_index(start), end: write_index(end) }
     }
 }
 

@@ -167,8 +167,13 @@ fn combiner() -> impl Strategy<Value = Combiner> {
         Just(DescriptorMatch::Unlimited),
         (0..3_usize, 0..4_usize).prop_map(|(start, end)| DescriptorMatch::Counted(start..end)),
     ];
-    (vec(item, 0..4), any::<(bool, bool)>())
-        .prop_map(|(items, (shadow, quota))| Combiner { items, modes: Modes { shadow, quota } })
+    (vec(item, 0..4), any::<(bool, bool, bool)>()).prop_map(
+        |(items, (shadow, quota, is_grouped))| {
+            let quota_groups =
+                if is_grouped { (0..items.len()).map(|at| at / 2).collect() } else { Vec::new() };
+            Combiner { items, modes: Modes { shadow, quota }, quota_groups }
+        },
+    )
 }
 
 fn atomicity() -> impl Strategy<Value = Atomicity> {

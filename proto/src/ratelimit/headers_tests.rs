@@ -26,6 +26,7 @@ fn headers_named(style: HeaderStyle, names: &HeaderNames, over: bool) -> Vec<(St
         available: remaining,
         quota_mode: false,
         shadow: false,
+        is_over_in_shadow: false,
         is_held: false,
     };
     let overall = if over { Code::OverLimit } else { Code::Ok };

@@ -11,9 +11,9 @@ mod view;
 mod write;
 
 pub use crate::RequestBounds;
-pub use headers::{HeaderNames, add_headers, encode_headers};
+pub use headers::{ExtraHeaders, HeaderNames, add_extra_headers, add_headers, encode_headers};
 pub use metadata::dynamic_metadata;
-pub use raw::{RawCodec, RawRequest, escape_invalid};
-pub use read::{RequestError, descriptors, entries};
+pub use raw::{RawCodec, RawRequest, escape_invalid, quota_mode_of};
+pub use read::{RequestError, call_mode, descriptors, entries};
 pub use view::RequestView;
-pub use write::{encode_response, response};
+pub use write::{encode_quota_mode, encode_response, response};

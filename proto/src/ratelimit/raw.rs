@@ -6,12 +6,44 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
+use prost::Message as _;
+use prost::bytes::{Buf as _, Bytes};
+use tonic::Status;
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
+use tonic_prost::ProstEncoder;
+
 use crate::message;
 use crate::rls::rate_limit_descriptor::{Entry, RateLimitOverride};
 use crate::rls::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse, UInt64Value};
 
-/// The server's codec of `ShouldRateLimit`.
-pub type RawCodec = tonic_prost::ProstCodec<RateLimitResponse, RawRequest>;
+/// The server's codec of `ShouldRateLimit`. It leaves the request encoded, so that one which is too
+/// long to decode can still be asked for its [mode](quota_mode_of).
+#[derive(Clone, Copy, Debug)]
+pub struct RawCodec;
+
+impl Codec for RawCodec {
+    type Encode = RateLimitResponse;
+    type Decode = Bytes;
+    type Encoder = ProstEncoder<RateLimitResponse>;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self::Encoder {
+        ProstEncoder::new(BufferSettings::default())
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl Decoder for RawCodec {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(message.copy_to_bytes(message.remaining())))
+    }
+}
 
 /// A request with the fields of Envoy's `rls.proto`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -22,6 +54,20 @@ pub struct RawRequest {
     descriptors: Vec<RawDescriptor>,
     #[prost(uint32, tag = "3")]
     hits_addend: u32,
+    #[prost(int32, tag = "4")]
+    quota_mode: i32,
+}
+
+/// A request of which only the mode is read.
+#[derive(Clone, PartialEq, prost::Message)]
+struct ModeOfRequest {
+    #[prost(int32, tag = "4")]
+    quota_mode: i32,
+}
+
+/// The `quota_mode` of an encoded request, for a denial that must repeat it. It allocates nothing.
+pub fn quota_mode_of(message: &[u8]) -> i32 {
+    ModeOfRequest::decode(message).map_or(0, |request| request.quota_mode)
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -50,6 +96,7 @@ impl From<RawRequest> for RateLimitRequest {
             domain: into_text(raw.domain),
             descriptors: raw.descriptors.into_iter().map(Into::into).collect(),
             hits_addend: raw.hits_addend,
+            quota_mode: raw.quota_mode,
         })
     }
 }

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use tollgate_core::descriptor::{Charge, Descriptor, Entry, Override};
+use tollgate_core::descriptor::{CallMode, Charge, Descriptor, Entry, Override};
 use tollgate_core::limit::{Unit, Window};
 
 use crate::RequestBounds;
-use crate::rls::{RateLimitDescriptor, RateLimitRequest};
+use crate::rls::{QuotaMode, RateLimitDescriptor, RateLimitRequest};
 
 /// Why a request is invalid.
 ///
-/// The first two have the reference service's texts, which its clients may match on.
+/// The first four have the reference service's texts, which its clients may match on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// No domain.
@@ -19,6 +19,12 @@ pub enum RequestError {
     /// No descriptors.
     #[error("rate limit descriptor list must not be empty")]
     NoDescriptors,
+    /// A `quota_mode` that does not exist.
+    #[error("unsupported quota mode: {0}")]
+    UnknownQuotaMode(i32),
+    /// Negative hits in a call that must not change a counter.
+    #[error("is_negative_hits is not supported in CHECK quota mode")]
+    NegativeHitsInCheck,
     /// More of something than is allowed.
     #[error("too many {what}: must be at most {max}, found {found}")]
     TooMany {
@@ -53,6 +59,19 @@ pub enum RequestError {
 }
 
 impl RequestError {
+    /// Whether the reference service refuses such a request too. No client of a proxy can cause it.
+    pub const fn is_reference_error(&self) -> bool {
+        match self {
+            Self::EmptyDomain
+            | Self::NoDescriptors
+            | Self::UnknownQuotaMode(_)
+            | Self::NegativeHitsInCheck => true,
+            Self::TooMany { .. } | Self::UnknownUnit { .. } | Self::InvalidMultiplier { .. } => {
+                false
+            }
+        }
+    }
+
     fn check_max(max: usize, found: usize, what: impl FnOnce() -> String) -> Result<(), Self> {
         if found > max { Err(Self::TooMany { what: what(), found, max }) } else { Ok(()) }
     }
@@ -104,6 +123,27 @@ pub fn descriptors<'a>(
     Ok(all)
 }
 
+/// The mode of a call with this `quota_mode` and these descriptors.
+///
+/// # Errors
+/// [`RequestError`] for an unknown mode, or for negative hits in a check.
+#[inline]
+pub fn call_mode(
+    quota_mode: i32,
+    descriptors: &[Descriptor<'_>],
+) -> Result<CallMode, RequestError> {
+    let is_refund = |it: &Descriptor<'_>| matches!(it.charge, Some(Charge::Refund(_)));
+    match QuotaMode::try_from(quota_mode) {
+        Ok(QuotaMode::Default | QuotaMode::CheckAndConsume) => Ok(CallMode::CheckAndConsume),
+        Ok(QuotaMode::Check) if descriptors.iter().any(is_refund) => {
+            Err(RequestError::NegativeHitsInCheck)
+        }
+        Ok(QuotaMode::Check) => Ok(CallMode::Check),
+        Ok(QuotaMode::Consume) => Ok(CallMode::Consume),
+        Err(_) => Err(RequestError::UnknownQuotaMode(quota_mode)),
+    }
+}
+
 fn read_entries<'a>(
     index: usize,
     descriptor: &'a RateLimitDescriptor,
@@ -151,8 +191,7 @@ const fn multiplier_max(unit: Unit) -> u32 {
     Unit::Year.seconds() / unit.seconds()
 }
 
-/// The unit of this number. An override's own enum has no week, but week's number is taken: it is
-/// the same in the response's enum, and the reference service takes it too.
+/// The unit of this number, which is the same in an override and in a response.
 pub(super) fn unit(number: i32) -> Option<Unit> {
     match number {
         1 => Some(Unit::Second),

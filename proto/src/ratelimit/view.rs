@@ -14,6 +14,7 @@ const ENTRIES: usize = 8;
 pub struct RequestView<'a> {
     domain: &'a str,
     hits_addend: u32,
+    quota_mode: i32,
     /// The entries of all descriptors, one after another.
     entries: Vec<Entry<'a>>,
     descriptors: Vec<DescriptorFields>,
@@ -39,12 +40,18 @@ impl<'a> RequestView<'a> {
                 2 if view.descriptors.len() >= bounds.descriptors_max => return None,
                 2 => view.add_descriptor(field.bytes()?, bounds)?,
                 3 => view.hits_addend = field.varint()? as u32,
+                4 => view.quota_mode = field.varint()? as i32,
                 _ => {}
             }
             Some(())
         })?;
         let has_domain = (1..=bounds.domain_bytes_max).contains(&view.domain.len());
         (has_domain && !view.descriptors.is_empty()).then_some(view)
+    }
+
+    /// The request's `quota_mode`, which [`call_mode`](super::call_mode) validates.
+    pub const fn quota_mode(&self) -> i32 {
+        self.quota_mode
     }
 
     /// The request's descriptors.

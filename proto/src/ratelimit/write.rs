@@ -50,8 +50,15 @@ pub fn encode_response(
             if let Some(current) = &status.current {
                 wire.duration(4, Duration::from_secs(ceil_seconds(current.reset_after)));
             }
+            wire.varint(6, u32::from(status.is_over_in_shadow));
         });
     }
+}
+
+/// Encodes the response's copy of the request's `quota_mode`.
+#[inline]
+pub fn encode_quota_mode(quota_mode: i32, response: &mut Encoder<'_>) {
+    response.varint(8, quota_mode.cast_unsigned());
 }
 
 fn status(status: &Status<'_>, reads_multiplier: &dyn Fn() -> bool) -> DescriptorStatus {
@@ -60,6 +67,7 @@ fn status(status: &Status<'_>, reads_multiplier: &dyn Fn() -> bool) -> Descripto
         current_limit: status.current.as_ref().map(|current| limit(current, reads_multiplier)),
         limit_remaining: saturate(status.remaining),
         duration_until_reset: status.current.as_ref().map(|at| whole_seconds(at.reset_after)),
+        shadow_over_limit: status.is_over_in_shadow,
     })
 }
 
@@ -143,6 +151,7 @@ mod tests {
             available: 2,
             quota_mode: false,
             shadow: false,
+            is_over_in_shadow: false,
             is_held: false,
         };
         let free = Status {
@@ -152,6 +161,7 @@ mod tests {
             available: 1 << 40,
             quota_mode: false,
             shadow: false,
+            is_over_in_shadow: false,
             is_held: false,
         };
         let decision = Decision {

@@ -102,7 +102,7 @@ pub(super) fn each(charges: Vec<ChargeOp>) -> Call {
 pub(super) fn combining(charges: usize) -> Combiner {
     let items =
         (0..charges).map(|position| DescriptorMatch::Counted(position..position + 1)).collect();
-    Combiner { items, modes: Modes::default() }
+    Combiner { items, modes: Modes::default(), quota_groups: Vec::new() }
 }
 
 pub(super) fn atomic(charges: Vec<ChargeOp>) -> Call {

@@ -260,7 +260,9 @@ fn merge_parts(
     }
     let modes = Modes { quota: is_quota, ..modes };
     let kind = first.map_or(ReservationKind::Api, |first| first.kind);
-    (Reservation { id, expiry: end, parts, combiner: Combiner { items, modes }, kind }, merged)
+    // The groups matter only until the hits are held.
+    let combiner = Combiner { items, modes, quota_groups: Vec::new() };
+    (Reservation { id, expiry: end, parts, combiner, kind }, merged)
 }
 
 #[cfg(test)]

@@ -107,7 +107,7 @@ pub(super) fn combining_for<C: AsRef<ChargeOp>>(
     } else {
         DescriptorMatch::Unmatched
     });
-    Combiner { items, modes: Modes { shadow, quota: has_quotas } }
+    Combiner { items, modes: Modes { shadow, quota: has_quotas }, quota_groups: Vec::new() }
 }
 
 /// A charge's outcome after it is rolled back.

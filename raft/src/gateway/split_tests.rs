@@ -80,7 +80,8 @@ fn requests() -> impl Strategy<Value = Request> {
             }
             matches.push(DescriptorMatch::Counted(start..charges.len()));
         }
-        let combining = Combiner { items: matches, modes: Modes { shadow, quota } };
+        let combining =
+            Combiner { items: matches, modes: Modes { shadow, quota }, quota_groups: Vec::new() };
         (charges, combining, outcomes)
     })
 }

@@ -43,6 +43,9 @@ pub const LEVEL_OF_EXACT_REFUNDS: u32 = 23;
 /// The first level at which a commit counts after its reservation has expired.
 pub const LEVEL_OF_LATE_COMMITS: u32 = 24;
 
+/// The first level at which the descriptors of one model form a quota group.
+pub const LEVEL_OF_QUOTA_GROUPS: u32 = 24;
+
 /// The first level at which all members prove the cluster's secret by TLS, and none sends it.
 pub const LEVEL_OF_SECRET_TLS: u32 = 24;
 

@@ -256,7 +256,7 @@ impl Caller {
 pub(super) fn each(count: usize) -> Combiner {
     let items =
         (0..count).map(|position| DescriptorMatch::Counted(position..position + 1)).collect();
-    Combiner { items, modes: Modes::default() }
+    Combiner { items, modes: Modes::default(), quota_groups: Vec::new() }
 }
 
 /// Tags the charges with the call's number. A retry keeps its tags.

@@ -4,10 +4,11 @@
 
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
-use tollgate_core::command::Command;
+use tollgate_core::command::{Atomicity, Command};
 use tollgate_core::limit::Quota;
 use tollgate_raft::meta::{
-    LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_LATE_COMMITS, LEVEL_OF_RESET_REFUNDS, LEVEL_OF_SAFE_COUNTING,
+    LEVEL_OF_EXACT_REFUNDS, LEVEL_OF_LATE_COMMITS, LEVEL_OF_QUOTA_GROUPS, LEVEL_OF_RESET_REFUNDS,
+    LEVEL_OF_SAFE_COUNTING,
 };
 
 /// Downgrades a command to a level from the floor on. A member that knows only that level would
@@ -21,6 +22,13 @@ pub(super) fn downgrade(level: u32, command: &mut Command) {
             quota.legacy.precedes_level_24 = true;
         }
     };
+    if level < LEVEL_OF_QUOTA_GROUPS
+        && let Command::Charge { atomicity: Atomicity::AllOrNone(combiner), .. }
+        | Command::Preview { atomicity: Atomicity::AllOrNone(combiner), .. }
+        | Command::Hold { combiner, .. } = command
+    {
+        combiner.quota_groups.clear();
+    }
     match command {
         Command::Charge { charges, .. }
         | Command::Preview { charges, .. }
@@ -49,6 +57,7 @@ pub(super) fn downgrade(level: u32, command: &mut Command) {
 
 #[cfg(test)]
 mod tests {
+    use tollgate_core::command::Combiner;
     use tollgate_core::key::Key;
     use tollgate_core::key::ReservationId;
     use tollgate_core::limit::{LegacyRules, Unit};
@@ -79,6 +88,20 @@ mod tests {
             let mut command = hold(true);
             downgrade(level, &mut command);
             assert_eq!(command, hold(level >= LEVEL_OF_LATE_COMMITS), "level {level}");
+        }
+    }
+
+    #[test]
+    fn older_levels_get_no_quota_groups() {
+        let charge = |quota_groups| Command::Charge {
+            charges: Vec::new(),
+            atomicity: Atomicity::AllOrNone(Combiner { quota_groups, ..Combiner::all_of(2) }),
+        };
+        for level in LEVEL_FLOOR..=LEVEL_MAX {
+            let mut command = charge(vec![0, 0]);
+            downgrade(level, &mut command);
+            let expected = if level < LEVEL_OF_QUOTA_GROUPS { Vec::new() } else { vec![0, 0] };
+            assert_eq!(command, charge(expected), "level {level}");
         }
     }
 

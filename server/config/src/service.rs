@@ -12,7 +12,7 @@ use tollgate_core::hit_stats::NEAR_LIMIT_RATIO;
 use tollgate_core::limit::{Calendar, HeaderStyle, Unit};
 use tollgate_core::reservation::HOLD_MAX;
 use tollgate_listen::tls::San;
-use tollgate_proto::ratelimit::HeaderNames;
+use tollgate_proto::ratelimit::{ExtraHeaders, HeaderNames};
 
 use crate::calendar::ZonedCalendar;
 
@@ -31,8 +31,12 @@ pub struct ResponseOptions {
     pub headers: HeaderStyle,
     /// The header names of [`HeaderStyle::RateLimit`].
     pub header_names: HeaderNames,
+    /// Further headers, which only envoyproxy/ratelimit's variables ask for.
+    pub extra_headers: ExtraHeaders,
     /// Answers carry the domain, the descriptors and the limits' metadata.
     pub dynamic_metadata: bool,
+    /// Dots in a request's keys and values become underscores in the names of statistics.
+    pub sanitizes_metric_dots: bool,
     /// The part of a limit from which hits count as near it.
     pub near_limit_ratio: f32,
     /// The callers that get `unit_multiplier`.
@@ -79,7 +83,9 @@ impl Default for ResponseOptions {
             calendar_year: None,
             headers: HeaderStyle::default(),
             header_names: HeaderNames::default(),
+            extra_headers: ExtraHeaders::default(),
             dynamic_metadata: false,
+            sanitizes_metric_dots: false,
             near_limit_ratio: NEAR_LIMIT_RATIO,
             unit_multiplier: UnitMultiplier::Auto,
         }

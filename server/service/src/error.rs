@@ -42,9 +42,9 @@ impl CallError {
     pub(crate) fn is_denial(&self) -> bool {
         match self {
             // No request makes Envoy send these, and other callers know the reference's errors.
-            Self::Malformed(_)
-            | Self::Refused(RequestError::EmptyDomain | RequestError::NoDescriptors) => false,
-            Self::Refused(_) | Self::OverBudget(_) => true,
+            Self::Malformed(_) => false,
+            Self::Refused(error) => !error.is_reference_error(),
+            Self::OverBudget(_) => true,
             Self::Unavailable(error) => !error.is_outage(),
         }
     }
@@ -78,9 +78,7 @@ impl From<CallError> for Status {
         let text = error.to_string();
         match error {
             // UNKNOWN with exactly these texts is what clients of the reference service see.
-            CallError::Refused(RequestError::EmptyDomain | RequestError::NoDescriptors) => {
-                Self::unknown(text)
-            }
+            CallError::Refused(error) if error.is_reference_error() => Self::unknown(text),
             CallError::Malformed(_) | CallError::Refused(_) => Self::invalid_argument(text),
             CallError::OverBudget(error) => error.into(),
             CallError::Unavailable(error) => Self::new(error.grpc_code(), text),

@@ -138,6 +138,7 @@ async fn drain_notice_fails_only_health_checks() -> anyhow::Result<()> {
     }
     let ready = tollgate.admin_get("/readyz").await?;
     ensure!(ready.status == 503 && ready.text() == "draining\n", "{ready:?}");
+    ensure!(tollgate.http_get("/ready").await?.status == 500);
     let health = tollgate.http_get("/healthcheck").await?;
     ensure!(health.status == 500, "{health:?}");
     ensure!(health.header("connection") == Some("close"), "callers would stay: {health:?}");

@@ -11,9 +11,7 @@ use tokio::net::TcpStream;
 use tollgate_proto::ratelimit::RawRequest;
 use tollgate_tests::http;
 use tollgate_tests::raw_grpc::{CALL_TIMEOUT, RawGrpc, RawResponse, framed};
-use tollgate_tests::rls::{
-    self, RateLimitRequest, SHOULD_RATE_LIMIT, descriptor, request, requests,
-};
+use tollgate_tests::rls::{self, SHOULD_RATE_LIMIT, descriptor, request, requests};
 use tollgate_tests::seed::Seed;
 use tollgate_tests::tollgate::Tollgate;
 use tonic::Code;
@@ -69,7 +67,7 @@ async fn random_bytes_are_refused() -> anyhow::Result<()> {
         let response = response.with_context(|| format!("round {round}: {bytes:?}"))?;
         // By chance the bytes may be a request; then any answer will do.
         let sensible = RawRequest::decode(&*bytes)
-            .map(RateLimitRequest::from)
+            .map(tollgate_proto::rls::RateLimitRequest::from)
             .is_ok_and(|request| !request.domain.is_empty() && !request.descriptors.is_empty());
         let refused = is_refused(&response);
         ensure!(refused || sensible, "round {round}: {bytes:?}: {response:?}");

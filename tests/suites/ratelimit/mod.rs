@@ -1,5 +1,6 @@
 //! Rate-limit decisions, through Envoy and the decision API.
 
+mod call_modes;
 mod cold_start;
 mod decision_api;
 pub(crate) mod envoy_fixture;

@@ -56,6 +56,7 @@ fn populated() -> Replica {
         combiner: tollgate_core::command::Combiner {
             items: vec![tollgate_core::command::DescriptorMatch::Counted(0..1)],
             modes: tollgate_core::decision::Modes::default(),
+            quota_groups: Vec::new(),
         },
     }));
     let session = Some(Session { node: 5, seq: 6 });

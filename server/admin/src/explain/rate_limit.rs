@@ -31,6 +31,7 @@ pub(crate) async fn explain(
     let message = shorten_values(&message, bounds, &active.limits);
     let entries = ratelimit::entries(&message, bounds).map_err(refuse)?;
     let descriptors = ratelimit::descriptors(&message, &entries).map_err(refuse)?;
+    let mode = ratelimit::call_mode(message.quota_mode, &descriptors).map_err(refuse)?;
     let request = Request {
         domain: &message.domain,
         descriptors: &descriptors,
@@ -39,7 +40,7 @@ pub(crate) async fn explain(
     if !active.can_decide(request.domain) {
         return Err(DecideError::NotLoaded.into());
     }
-    let options = CallOptions { may_overdraw: true, ..CallOptions::default() };
+    let options = CallOptions { may_overdraw: true, mode, ..CallOptions::default() };
     let previewed = decider.preview(&active, &request, options).await?;
     let plan = &previewed.plan;
     let ledger =

@@ -2,6 +2,7 @@
 //! written in several ways.
 
 use serde_json::{Map, Value, json};
+use tollgate_proto::rls::QuotaMode;
 
 /// The body of `POST /v1/explain`.
 pub(super) fn request() -> Value {
@@ -28,11 +29,20 @@ pub(super) fn request() -> Value {
         ("is_negative_hits", negative()),
         ("isNegativeHits", negative()),
     ]);
+    let mode = || {
+        json!({ "anyOf": [
+            { "type": "string", "enum": QuotaMode::ALL.map(QuotaMode::name) },
+            { "type": "integer", "description": "The protobuf enum number." },
+            { "type": "null" },
+        ] })
+    };
     let mut request = object([
         ("domain", text()),
         ("descriptors", list(&descriptor)),
         ("hits_addend", number(u64::from(u32::MAX))),
         ("hitsAddend", number(u64::from(u32::MAX))),
+        ("quota_mode", mode()),
+        ("quotaMode", mode()),
     ]);
     let about =
         "A `RateLimitRequest` in protobuf JSON, as for `/json`. Use one spelling per field.";

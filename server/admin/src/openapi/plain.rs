@@ -13,8 +13,9 @@ const ADMIN: &[&str] = &["admin"];
 type Row = (&'static str, &'static str, &'static [&'static str], &'static str, Option<u16>);
 
 /// Every path of the two listeners that is in no other table.
-pub(super) const PLAIN: [Row; 7] = [
+pub(super) const PLAIN: [Row; 8] = [
     ("/healthcheck", "healthcheck", DECISIONS, "Checks the node's health.", Some(500)),
+    ("/ready", "ready", DECISIONS, "Does the same as `/healthcheck`.", Some(500)),
     ("/livez", "livez", ADMIN, "Checks that the process is alive.", None),
     ("/readyz", "readyz", ADMIN, "Checks that the node accepts traffic.", Some(503)),
     ("/metrics", "metrics", ADMIN, "Returns metrics in the Prometheus text format.", None),

@@ -183,7 +183,10 @@ pub(super) const STATISTICS: &[Variable] = &[
     variable(
         "STATSD_HOST",
         "localhost",
-        Honoured("host name or address of the statsd or dogstatsd server"),
+        Honoured(
+            "host name or address of the statsd or dogstatsd server; for dogstatsd also a socket, \
+             as `unix://PATH`, `unixgram://PATH` or `unixstream://PATH`",
+        ),
     ),
     variable("STATSD_PORT", "8125", Honoured("port of the statsd or dogstatsd server")),
     variable("STATSD_PROTOCOL", "tcp", Honoured("tcp or udp; dogstatsd always uses udp")),
@@ -221,7 +224,9 @@ pub(super) const STATISTICS: &[Variable] = &[
     variable(
         "SANITIZE_DESCRIPTOR_METRIC_DOTS",
         "false",
-        Ignored("dots in descriptor keys and values stay in metric names"),
+        Honoured(
+            "replaces the dots of keys and values with `_` in metric names that come from a request",
+        ),
     ),
     variable(
         "USE_PROMETHEUS",

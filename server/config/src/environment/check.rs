@@ -94,7 +94,12 @@ fn unused_reason(name: &str, Settings { config, xds, .. }: &Settings) -> Option<
     let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let (listeners, telemetry) = (&config.listeners, &config.telemetry);
     let has_headers = config.responses.headers == tollgate_core::limit::HeaderStyle::RateLimit;
-    let rules: [(&[&str], bool, &str); 9] = [
+    let rules: [(&[&str], bool, &str); 10] = [
+        (
+            &["LIMIT_REQUEST_LIMIT_", "LIMIT_REQUEST_REMAINING_", "LIMIT_REQUEST_RESET_"],
+            config.responses.extra_headers.request.is_none(),
+            "`LIMIT_REQUEST_HEADERS_ENABLED` is not true",
+        ),
         (
             &["YEAR_RATE_LIMIT_START_MONTH"],
             config.responses.calendar_year.is_none(),
@@ -171,9 +176,7 @@ mod tests {
     fn variables_without_effect_are_named() {
         for name in [
             "CACHE_KEY_PREFIX",
-            "LIMIT_REQUEST_HEADERS_ENABLED",
-            "LIMIT_PER_UNIT_HEADERS_ENABLED",
-            "SANITIZE_DESCRIPTOR_METRIC_DOTS",
+            "LIMIT_REQUEST_LIMIT_HEADER",
             "GRPC_SERVER_TLS_CERT",
             "CONFIG_GRPC_XDS_SERVER_URL",
             "LIMIT_LIMIT_HEADER",

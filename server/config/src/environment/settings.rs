@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tollgate_core::limit::HeaderStyle;
+use tollgate_proto::ratelimit::HeaderNames;
 
 use super::reader::EnvReader;
 use super::variables::find;
@@ -50,18 +51,26 @@ fn response_options(vars: &mut EnvReader<'_>, config: &mut Config) {
     options.modes.shadow = flag("SHADOW_MODE");
     options.modes.quota = flag("QUOTA_MODE");
     options.dynamic_metadata = flag("RESPONSE_DYNAMIC_METADATA");
+    options.sanitizes_metric_dots = flag("SANITIZE_DESCRIPTOR_METRIC_DOTS");
     if flag("LIMIT_RESPONSE_HEADERS_ENABLED") {
         options.headers = HeaderStyle::RateLimit;
     }
-    let names = &mut options.header_names;
-    for (name, variable) in [
-        (&mut names.limit, "LIMIT_LIMIT_HEADER"),
-        (&mut names.remaining, "LIMIT_REMAINING_HEADER"),
-        (&mut names.reset, "LIMIT_RESET_HEADER"),
-    ] {
-        *name = vars.header_name(variable).unwrap_or_else(|| name.clone());
+    options.extra_headers.per_unit = flag("LIMIT_PER_UNIT_HEADERS_ENABLED");
+    if flag("LIMIT_REQUEST_HEADERS_ENABLED") {
+        options.extra_headers.request = Some(header_names(vars, "LIMIT_REQUEST"));
     }
+    options.header_names = header_names(vars, "LIMIT");
     options.near_limit_ratio = vars.ratio("NEAR_LIMIT_RATIO").unwrap_or(options.near_limit_ratio);
+}
+
+fn header_names(vars: &mut EnvReader<'_>, prefix: &str) -> HeaderNames {
+    let defaults = HeaderNames::default();
+    let mut name = |part| vars.header_name(&format!("{prefix}_{part}_HEADER"));
+    HeaderNames {
+        limit: name("LIMIT").unwrap_or(defaults.limit),
+        remaining: name("REMAINING").unwrap_or(defaults.remaining),
+        reset: name("RESET").unwrap_or(defaults.reset),
+    }
 }
 
 /// Unless forced, the reference listens only after the first xDS response; here health checks fail

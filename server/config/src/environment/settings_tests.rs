@@ -111,6 +111,22 @@ fn variables_set_response_options() {
 }
 
 #[test]
+fn variables_ask_for_extra_headers_and_sanitized_names() {
+    let responses = settings(&[
+        ("LIMIT_PER_UNIT_HEADERS_ENABLED", "true"),
+        ("LIMIT_REQUEST_HEADERS_ENABLED", "true"),
+        ("LIMIT_REQUEST_RESET_HEADER", "X-Reset"),
+        ("SANITIZE_DESCRIPTOR_METRIC_DOTS", "true"),
+    ])
+    .config
+    .responses;
+    let names = HeaderNames { reset: "X-Reset".into(), ..HeaderNames::default() };
+    assert_eq!(responses.extra_headers.request, Some(names));
+    assert_eq!(responses.header_names, HeaderNames::default());
+    assert!(responses.extra_headers.per_unit && responses.sanitizes_metric_dots);
+}
+
+#[test]
 fn variables_set_log_options() {
     for (text, level) in [
         ("WARN", LogLevel::Warn),

@@ -138,8 +138,8 @@ const LISTENERS: &[Variable] = &[
         "GRPC_CLIENT_TLS_CACERT",
         "",
         Honoured(
-            "file with CAs that verify callers, who must present a certificate; an error \
-             without GRPC_SERVER_USE_TLS",
+            "file with CAs that verify callers, who must present a certificate; reloaded when it \
+             changes; an error without GRPC_SERVER_USE_TLS",
         ),
     ),
     variable(
@@ -240,8 +240,6 @@ const CONFIGURATION: &[Variable] = &[
     ),
 ];
 
-const NO_REQUEST_HEADERS: Effect = Ignored("rate-limit headers are added only to responses");
-
 const RESPONSES: &[Variable] = &[
     variable(
         "NEAR_LIMIT_RATIO",
@@ -258,7 +256,7 @@ const RESPONSES: &[Variable] = &[
     variable(
         "QUOTA_MODE",
         "false",
-        Honoured("denies a request only if all of its limits are exceeded"),
+        Honoured("denies a request only if all of its quota groups are exhausted"),
     ),
     variable("RESPONSE_DYNAMIC_METADATA", "false", Honoured("adds dynamic metadata to responses")),
     variable(
@@ -284,12 +282,32 @@ const RESPONSES: &[Variable] = &[
     variable(
         "LIMIT_PER_UNIT_HEADERS_ENABLED",
         "false",
-        Ignored("separate rate-limit headers for each time unit are not supported"),
+        Honoured(
+            "adds a pair such as RateLimit-Limit-Minutes and RateLimit-Remaining-Minutes to responses, for each unit",
+        ),
     ),
-    variable("LIMIT_REQUEST_HEADERS_ENABLED", "false", NO_REQUEST_HEADERS),
-    variable("LIMIT_REQUEST_LIMIT_HEADER", "RateLimit-Limit", NO_REQUEST_HEADERS),
-    variable("LIMIT_REQUEST_REMAINING_HEADER", "RateLimit-Remaining", NO_REQUEST_HEADERS),
-    variable("LIMIT_REQUEST_RESET_HEADER", "RateLimit-Reset", NO_REQUEST_HEADERS),
+    variable(
+        "LIMIT_REQUEST_HEADERS_ENABLED",
+        "false",
+        Honoured(
+            "adds RateLimit-Limit, RateLimit-Remaining and RateLimit-Reset to forwarded requests",
+        ),
+    ),
+    variable(
+        "LIMIT_REQUEST_LIMIT_HEADER",
+        "RateLimit-Limit",
+        Honoured("name of the request header for the limit"),
+    ),
+    variable(
+        "LIMIT_REQUEST_REMAINING_HEADER",
+        "RateLimit-Remaining",
+        Honoured("name of the request header for the remaining hits"),
+    ),
+    variable(
+        "LIMIT_REQUEST_RESET_HEADER",
+        "RateLimit-Reset",
+        Honoured("name of the request header for the seconds until the reset"),
+    ),
 ];
 
 pub(super) const XDS: &[Variable] = &[

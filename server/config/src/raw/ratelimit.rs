@@ -13,8 +13,8 @@ section! {
     pub(crate) struct RawRatelimit {
         /// Allows every request. Limits are still counted and reported. Default: false.
         pub(crate) shadow_mode: bool,
-        /// Denies a request only if all of its limits are exceeded. A descriptor without a limit
-        /// counts as allowed. Does not apply to routes. Default: false.
+        /// Denies a request only if all of its limits are exceeded, or one limit of each model that it
+        /// names. A descriptor without a limit is ignored. Does not apply to routes. Default: false.
         pub(crate) quota_mode: bool,
         /// Makes `unit: month` in rate-limit files and overrides a month of the UTC calendar,
         /// instead of 30 days. Default: false.

@@ -44,7 +44,8 @@ section! {
         /// Wire protocol. Default: `off`.
         pub(crate) protocol: RawStatsdProtocol = RawStatsdProtocol::Off,
         /// Host name or IP address of the server. A name is resolved again for each TCP connection
-        /// or UDP flush. Default: `localhost`.
+        /// or UDP flush. For `dogstatsd` it can also be a socket, such as
+        /// `unix:///var/run/datadog/dsd.socket`. Default: `localhost`.
         pub(crate) host: String = "localhost".to_owned(),
         /// Port of the server. Default: 8125.
         pub(crate) port: Integer<1, 65_535, 8_125>,

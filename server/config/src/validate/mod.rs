@@ -54,7 +54,7 @@ use std::sync::Arc;
 
 use tollgate_core::command::GroupBounds;
 use tollgate_core::decision::Modes;
-use tollgate_proto::ratelimit::HeaderNames;
+use tollgate_proto::ratelimit::{ExtraHeaders, HeaderNames};
 
 pub use self::authorization::public_issuer_claim;
 use self::diagnostics::{Diagnostics, Field};
@@ -300,7 +300,9 @@ fn response_options(root: &Field<'_>, raw: &raw::RawRatelimit) -> ResponseOption
         calendar_year: None,
         headers: raw.response_headers.into(),
         header_names: header_names(&section.key("header_names"), &raw.header_names),
+        extra_headers: ExtraHeaders::default(),
         dynamic_metadata: raw.dynamic_metadata,
+        sanitizes_metric_dots: false,
         near_limit_ratio: ratio,
         unit_multiplier: raw.unit_multiplier,
     }

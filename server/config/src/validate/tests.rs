@@ -131,7 +131,9 @@ ratelimit: {shadow_mode: true, quota_mode: true, merge_domains: true, unit_multi
         calendar_year: None,
         headers: HeaderStyle::Draft11,
         header_names: HeaderNames { limit: "X-Most".into(), ..HeaderNames::default() },
+        extra_headers: Default::default(),
         dynamic_metadata: true,
+        sanitizes_metric_dots: false,
         near_limit_ratio: 1.0,
         unit_multiplier: crate::UnitMultiplier::Never,
     };

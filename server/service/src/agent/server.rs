@@ -8,7 +8,7 @@ use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use prost::Message as _;
 use tollgate_admin_api::role::Permission;
-use tollgate_core::descriptor::{Entry, INLINE_DOMAIN, Request as CoreRequest};
+use tollgate_core::descriptor::{CallMode, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_listen::call_peer;
 use tollgate_nodes::{StreamCall, tag_codec};
@@ -125,7 +125,8 @@ async fn decide_call(
     let respelled = message.has_raw_values.then(|| respelled(api, &message.descriptors));
     let wire = respelled.as_ref().unwrap_or(&message.descriptors);
     let overflowing = if message.is_route { message.overflowing_descriptors } else { 0 };
-    let domain = if overflowing == 0 { &message.domain } else { NAMED_DOMAIN };
+    let (domain, mode) = message.domain_and_mode();
+    let domain = if overflowing == 0 { domain } else { NAMED_DOMAIN };
     let entries = entries(&shared.bounds, domain, wire).ok_or_else(malformed)?;
     let descriptors = &agent::Descriptor::read_all(wire, &entries).ok_or_else(malformed)?;
     let request = CoreRequest { domain, descriptors, hits_addend: message.hits_addend.into() };
@@ -144,7 +145,7 @@ async fn decide_call(
     });
     let (active, is_route) = (decider.active(), message.is_route);
     let (idempotency_key, wait_max) = (None, Duration::from_nanos(message.max_wait));
-    let options = CallOptions {
+    let mut options = CallOptions {
         deadline,
         idempotency_key,
         source,
@@ -153,6 +154,7 @@ async fn decide_call(
         wait_max,
         overflowing,
         may_overdraw: message.may_overdraw,
+        mode,
         decision: message.decision.and_then(tag_codec::from_message),
         bill: message.bill.map(TryInto::try_into).transpose().map_err(|_| malformed())?,
         has_local_share: message.has_local_share,
@@ -160,6 +162,10 @@ async fn decide_call(
         tier: message.tier.as_deref().map(Arc::from),
         ..CallOptions::default()
     };
+    if mode == CallMode::Check {
+        // A check can be repeated, so the ledger need not keep its reply.
+        options.decision = None;
+    }
     let hold =
         HoldRequest { id: message.hold.map(Into::into), descriptors: message.held_descriptors };
     let bill = options.bill;

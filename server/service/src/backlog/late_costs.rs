@@ -4,7 +4,7 @@
 //! [bill](tollgate_core::bill), under which it can be repeated.
 
 use tollgate_core::bill::BillTag;
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{CallMode, Request};
 use tollgate_proto::agent::DecideRequest;
 
 use super::Backlog;
@@ -14,13 +14,18 @@ use super::report::{LateCost, Report};
 pub(crate) struct CostGuard<'a> {
     backlog: &'a Backlog,
     request: Option<&'a Request<'a>>,
+    mode: CallMode,
     tag: BillTag,
 }
 
 impl Backlog {
     /// Opens a bill for the costs of a rate-limit call.
-    pub(crate) fn open_cost<'a>(&'a self, request: &'a Request<'a>) -> CostGuard<'a> {
-        CostGuard { backlog: self, request: Some(request), tag: self.bills.open() }
+    pub(crate) fn open_cost<'a>(
+        &'a self,
+        request: &'a Request<'a>,
+        mode: CallMode,
+    ) -> CostGuard<'a> {
+        CostGuard { backlog: self, request: Some(request), mode, tag: self.bills.open() }
     }
 }
 
@@ -41,11 +46,10 @@ impl Drop for CostGuard<'_> {
     fn drop(&mut self) {
         let Some(request) = self.request else { return };
         let call = DecideRequest {
-            domain: request.domain.to_owned(),
             late_descriptors: request.descriptors.iter().map(Into::into).collect(),
             hits_addend: tollgate_proto::large::saturate(request.hits_addend),
             bill: Some(self.tag.into()),
-            ..DecideRequest::default()
+            ..DecideRequest::in_mode(request.domain, self.mode)
         };
         self.backlog.add(Report::Cost(LateCost::new(self.tag.id, &call)));
     }

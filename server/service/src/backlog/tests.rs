@@ -50,7 +50,7 @@ fn add_cost(backlog: &Backlog, client: &str, hits_addend: u64) -> BillId {
     let entries = [Entry { key: "client", value: client }];
     let descriptors = [Descriptor { entries: &entries, limit_override: None, charge: None }];
     let request = Request { domain: "tollgate", descriptors: &descriptors, hits_addend };
-    backlog.open_cost(&request).tag().id
+    backlog.open_cost(&request, Default::default()).tag().id
 }
 
 fn end(number: u64) -> HoldUpdate {
@@ -68,7 +68,12 @@ async fn reports_outlast_an_outage_and_the_end_of_their_process() {
         let outage = Ledger::default();
         first.push_refund("receipt".to_owned());
         let bill = first.open_bill(None).tag().id;
-        first.open_cost(&Request { domain: "tollgate", descriptors: &[], hits_addend: 7 }).close();
+        first
+            .open_cost(
+                &Request { domain: "tollgate", descriptors: &[], hits_addend: 7 },
+                Default::default(),
+            )
+            .close();
         let cost_bill = add_cost(&first, "acme", 600);
         (0..1_000).for_each(|number| first.push(end(number)));
         let later_ends = async {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tollgate_core::bill::BillTag;
 use tollgate_core::command::{DecisionTag, Idempotency};
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{CallMode, Request};
 use tollgate_core::plan::Plan;
 use tollgate_core::time::Monotonic;
 
-use super::late_costs::names_cost;
+use super::late_costs::{names_cost, peek_as_with_overdraft};
 use super::unknown_limits::has_unknown_limit;
 use super::{CallSource, Credential, Decider};
 use crate::snapshot::{ActiveConfig, RecordUse};
@@ -37,6 +37,8 @@ pub struct CallOptions {
     pub wait_max: Duration,
     /// The hits may be for work that is already done, so limits record them as `overdraft` says.
     pub may_overdraw: bool,
+    /// What a rate-limit call does with its hits.
+    pub mode: CallMode,
     /// The caller is an agent that applies `on_unavailable: local` with a share of its own.
     pub has_local_share: bool,
     /// The caller named a limit and its values, which count as that limit's routes spell them.
@@ -52,6 +54,18 @@ pub struct CallOptions {
 }
 
 impl CallOptions {
+    /// Whether the hits may be for work that is done, but the call does not say so.
+    #[inline]
+    pub(super) fn may_be_late(&self) -> bool {
+        self.may_overdraw && self.mode == CallMode::CheckAndConsume
+    }
+
+    /// Whether the call may report a cost after its request.
+    #[inline]
+    pub(super) fn may_have_late_cost(&self, request: &Request<'_>) -> bool {
+        self.mode == CallMode::Consume || self.may_be_late() && names_cost(request)
+    }
+
     pub(super) fn add_tier(&self, active: &ActiveConfig, plan: &mut Plan<'_>) {
         let Some(tier) = &self.tier else { return };
         for operation in plan.operations.iter_mut().filter(|it| it.quota.is_metered) {
@@ -72,6 +86,7 @@ impl CallOptions {
     ) -> Plan<'a> {
         let record_use = if self.is_route { RecordUse::BillingDay } else { RecordUse::All };
         let mut plan = decider.plan(active, request, record_use);
+        plan.mode = self.mode;
         plan.ignores_quota_mode = self.is_route || self.needs_all;
         if self.overflowing != 0 && !plan.pair(self.overflowing) {
             // An agent's file defines the limits otherwise.
@@ -83,8 +98,11 @@ impl CallOptions {
         if plan.is_billed {
             self.add_tier(active, &mut plan);
         }
-        if self.may_overdraw && (active.keeps_late_charges || names_cost(request)) {
-            decider.keep_late_costs(active, request, self.source.as_ref(), &mut plan);
+        if self.mode == CallMode::Check {
+            peek_as_with_overdraft(&mut plan);
+        } else if self.may_have_late_cost(request) || self.may_overdraw && active.keeps_late_charges
+        {
+            decider.keep_late_costs(active, request, self, &mut plan);
         }
         // In shadow mode nothing may slow a request.
         if !self.wait_max.is_zero() && !active.responses.modes.shadow {

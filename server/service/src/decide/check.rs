@@ -8,20 +8,17 @@
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Atomicity, Call, Command, CommandError, DecisionTag, Reply};
 use tollgate_core::decision::Decision;
-use tollgate_core::descriptor::{Charge, INLINE_DOMAIN, Request};
-use tollgate_core::key::ReservationId;
+use tollgate_core::descriptor::{CallMode, Charge, Request};
 use tollgate_core::limit::OnUnavailable;
 use tollgate_core::plan::Plan;
-use tollgate_core::store::StoreFullError;
-use tollgate_core::time::{Now, saturating_nanos};
-use tollgate_proto::agent::DecideRequest;
+use tollgate_core::store::{Preview, StoreFullError};
+use tollgate_core::time::Now;
 use tollgate_runtime::boxed::out_of_line;
 
 use super::late_costs::names_cost;
-use super::unknown_limits::has_unknown_limit;
-use super::{CallOptions, DecideError, Decider, HoldRequest, Shortage, permissions};
+use super::{CallOptions, DecideError, Decider, Shortage, permissions};
 use crate::ledger::leases::add_slices_to_remaining;
-use crate::ledger::{Backend, LedgerError, LedgerReply, LocalLedger, NodeClient};
+use crate::ledger::{Backend, LedgerError, LedgerReply, LocalLedger};
 use crate::snapshot::ActiveConfig;
 
 /// A decision and the plan behind it.
@@ -94,7 +91,8 @@ impl Decider {
         let observation = options.source.as_ref().map(|source| self.reporter.begin(source));
         let mut plan = options.plan(self, active, request);
         let may_overdraw = options.may_overdraw;
-        if plan.is_billed && may_overdraw {
+        let may_be_late = options.may_be_late();
+        if plan.is_billed && may_be_late {
             self.deny_after_cost(active, request, &mut plan, &options);
         }
         let charged = match &self.ledger.backend {
@@ -112,6 +110,7 @@ impl Decider {
             Backend::Local(local) => self.charge_local(local, &plan, active, &options),
             // Only the ledger can recognize a repeated request.
             _ if options.idempotency_key.is_none()
+                && plan.mode == CallMode::CheckAndConsume
                 && options.decision.is_none_or(|tag| !tag.is_retry)
                 && let Some((outcomes, now)) = self.leases.spend(request, &mut plan) =>
             {
@@ -138,8 +137,10 @@ impl Decider {
         }
         if !charged.is_replay {
             self.reporter.count_unknown_domain(&plan, request);
-            self.reporter.count(&plan, &charged, active);
-            if may_overdraw && names_cost(request) {
+            if plan.mode != CallMode::Check {
+                self.reporter.count(&plan, &charged, active);
+            }
+            if may_be_late && names_cost(request) {
                 self.reporter.count_dropped(&plan, &charged, active);
                 self.note_costs(&plan, &charged);
             }
@@ -185,7 +186,7 @@ impl Decider {
         active: &ActiveConfig,
         options: &CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        if options.bill.is_some() || plan.is_indirect {
+        if options.bill.is_some() || plan.is_indirect || plan.mode == CallMode::Check {
             return self.charge_local_command(local, plan, active, options);
         }
         if let Some(tag) = &options.decision {
@@ -205,8 +206,7 @@ impl Decider {
         active: &ActiveConfig,
         options: &CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        let atomicity = Atomicity::for_plan(plan, active.responses.modes);
-        let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
+        let command = self.command_for(plan, active);
         let call = Call { decision: options.decision, bill: options.bill, ..Call::new(command) };
         self.read_reply(plan, active, self.ledger.execute_local(local, &call)?)
     }
@@ -249,8 +249,7 @@ impl Decider {
         active: &ActiveConfig,
         options: CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        let atomicity = Atomicity::for_plan(plan, active.responses.modes);
-        let command = Command::Charge { charges: plan.charges(self.secret()), atomicity };
+        let command = self.command_for(plan, active);
         let has_local_share = options.has_local_share;
         let is_numbered = options.bill.is_some() && !options.is_route;
         let may_be_billed = plan.is_billed && (options.idempotency_key.is_some() || is_numbered);
@@ -263,6 +262,15 @@ impl Decider {
     }
 
     #[inline]
+    fn command_for(&self, plan: &Plan<'_>, active: &ActiveConfig) -> Command {
+        let charges = plan.charges(self.secret());
+        if plan.mode == CallMode::Check {
+            return Command::Preview { charges, atomicity: Atomicity::Independent };
+        }
+        Command::Charge { charges, atomicity: Atomicity::for_plan(plan, active.responses.modes) }
+    }
+
+    #[inline]
     fn read_reply<'a>(
         &self,
         plan: &Plan<'a>,
@@ -272,72 +280,6 @@ impl Decider {
         let mut outcomes = outcomes_of(reply, plan)?;
         add_slices_to_remaining(plan, &mut outcomes, |key| self.ledger.own().held(key, at));
         Ok(ChargeResult { is_replay, ..ChargeResult::new(plan, active, outcomes, at) })
-    }
-
-    /// Has a node decide. That node counts the decision, so there are no outcomes. Also returns
-    /// the id of any holds.
-    pub(super) async fn charge_at_node<'a>(
-        &self,
-        nodes: &NodeClient,
-        request: &Request<'_>,
-        plan: &Plan<'a>,
-        active: &ActiveConfig,
-        hold: Option<HoldRequest>,
-        options: CallOptions,
-    ) -> Result<(ChargeResult<'a>, Option<ReservationId>), DecideError> {
-        let timeout = nodes.timeout(options.deadline);
-        // The agent's own permissions must not serve its callers.
-        let caller_authorization = request.has_refund_or_override().then(|| {
-            let header = options.credential.and_then(|credential| credential.authorization);
-            header.map_or_else(Vec::new, |header| header.as_bytes().to_vec())
-        });
-        let message = DecideRequest {
-            domain: if options.overflowing == 0 { request.domain } else { INLINE_DOMAIN }
-                .to_owned(),
-            overflowing_descriptors: options.overflowing,
-            descriptors: request.descriptors.iter().map(Into::into).collect(),
-            hits_addend: tollgate_proto::large::saturate(request.hits_addend),
-            is_route: options.is_route,
-            tier: options.tier.as_deref().map(str::to_owned),
-            caller_authorization,
-            max_wait: saturating_nanos(options.wait_max),
-            may_overdraw: options.may_overdraw,
-            wants_receipt: options.wants_receipt,
-            waits_for_slots: options.waits_for_slots,
-            bill: options.bill.map(Into::into),
-            hold: hold.and_then(|hold| hold.id).map(Into::into),
-            held_descriptors: hold.map_or(0, |hold| hold.descriptors),
-            has_local_share: counts_locally(plan),
-            has_raw_values: options.names_values
-                && !active.authorization.value_sources.covers(request),
-            ..DecideRequest::default()
-        };
-        let key = plan.operations.first().map(|it| it.key);
-        match nodes.decide(message, options.decision, key, timeout).await {
-            Ok(response) => {
-                let names = || plan.operations.iter().filter_map(|one| one.limit?.name.as_ref());
-                let read = response.read(|name| names().find(|own| ***own == *name));
-                let (decision, now) = read.ok_or(DecideError::Internal)?;
-                let found = if response.is_replay { Shortage::Replayed } else { Shortage::Found };
-                let charged = ChargeResult {
-                    shortage: response.lacks_slots.then_some(found),
-                    outcomes: Vec::new(),
-                    decision,
-                    now,
-                    is_replay: false,
-                    receipt: response.receipt.map(Into::into),
-                };
-                Ok((charged, response.hold.map(Into::into)))
-            }
-            // An unknown domain or limit has no `on_unavailable`, and may exist at the nodes.
-            Err(error) if plan.domain.is_none() || has_unknown_limit(request, plan) => Err(error),
-            // Whoever has numbered the call must learn that it has not counted.
-            Err(error) if options.bill.is_some() && !options.is_route => Err(error),
-            Err(error) => {
-                let id = hold.and_then(|hold| hold.left_to_sender(options.decision, error));
-                Ok((self.fall_back(plan, active, error, false)?, id))
-            }
-        }
     }
 
     /// Applies `on_unavailable` if `error` is an outage.
@@ -360,7 +302,7 @@ impl Decider {
     }
 }
 
-fn counts_locally(plan: &Plan<'_>) -> bool {
+pub(super) fn counts_locally(plan: &Plan<'_>) -> bool {
     let mut limits = plan.operations.iter().filter_map(|operation| operation.limit);
     limits.any(|limit| limit.on_unavailable == OnUnavailable::Local)
 }
@@ -371,10 +313,14 @@ pub(super) fn needs_reservation(plan: &Plan<'_>) -> bool {
     plan.operations.iter().any(|one| one.quota.is_concurrent() && one.charge != Charge::Hits(0))
 }
 
-/// Extracts the outcomes from the reply to a charge.
+/// Extracts the outcomes from the reply to a charge, or to the preview of a check.
 pub(super) fn outcomes_of(reply: Reply, plan: &Plan<'_>) -> Result<Vec<Outcome>, DecideError> {
-    match reply {
-        Reply::Outcomes(outcomes) if outcomes.len() == plan.operations.len() => Ok(outcomes),
-        _ => Err(DecideError::Internal),
-    }
+    let outcomes = match reply {
+        Reply::Outcomes(outcomes) => outcomes,
+        Reply::Previewed { peeked, outcomes } if plan.mode == CallMode::Check => {
+            Preview { peeked, outcomes }.unspent()
+        }
+        _ => return Err(DecideError::Internal),
+    };
+    if outcomes.len() == plan.operations.len() { Ok(outcomes) } else { Err(DecideError::Internal) }
 }

@@ -4,16 +4,18 @@
 //! denial dropped that cost, the budget would keep its rest, and never run out. But a cost that is
 //! sent before its request must be free if it is denied.
 //!
-//! The protocol does not tell the two apart, so the limit's `overdraft` must. A proxy that reports
+//! A call without a mode does not tell the two apart, so the limit's `overdraft` must. A proxy that reports
 //! costs afterwards asks for each request with zero hits. A limit without the setting denies that
 //! call, so that nothing is served whose cost it would drop. `dropped_costs.rs` deals with a proxy
 //! that asks with one hit.
+//!
+//! A call with the mode `CONSUME` says that its work is done, so every limit records its hits.
 
-use tollgate_core::descriptor::{Charge, Request};
+use tollgate_core::descriptor::{CallMode, Charge, Request};
 use tollgate_core::limit::{Algorithm, Limit, Mode, Overdraft};
 use tollgate_core::plan::{Item, Operation, Plan};
 
-use super::{CallSource, Decider};
+use super::{CallOptions, CallSource, Decider};
 use crate::codes;
 use crate::snapshot::{ActiveConfig, RecordUse};
 
@@ -25,8 +27,8 @@ pub(super) fn names_cost(request: &Request<'_>) -> bool {
 }
 
 /// Whether the operation has hits for a bill, which count whatever the verdict is.
-pub(super) fn is_late_cost(operation: &Operation<'_>) -> bool {
-    operation.quota.is_billed() && has_hits(operation) && has_overdraft(operation)
+pub(super) fn is_late_cost(operation: &Operation<'_>, mode: CallMode) -> bool {
+    operation.quota.is_billed() && has_hits(operation) && records_excess(operation, mode)
 }
 
 /// Whether the operation has more hits than a request that names no cost.
@@ -45,7 +47,7 @@ pub(super) fn may_drop(operation: &Operation<'_>) -> bool {
 
 /// Makes a call deny, and spend only the costs that their limits declare late.
 pub(super) fn deny_and_keep_late_costs(plan: &mut Plan<'_>) {
-    plan.operations.retain(|it| is_late_cost(it) && has_cost(it));
+    plan.operations.retain(|it| is_late_cost(it, CallMode::CheckAndConsume) && has_cost(it));
     plan.items.fill(Item::Counted(0..0));
     plan.is_late = !plan.operations.is_empty();
 }
@@ -58,6 +60,22 @@ pub(super) fn has_overdraft(operation: &Operation<'_>) -> bool {
     operation.limit.is_some_and(|limit| limit.overdraft == Overdraft::All)
 }
 
+/// Whether the operation's hits count even if they do not fit.
+fn records_excess(operation: &Operation<'_>, mode: CallMode) -> bool {
+    let is_consumed = mode == CallMode::Consume && has_hits(operation);
+    has_overdraft(operation) || is_consumed && !operation.quota.is_closed()
+}
+
+/// Makes a check of zero hits fail as soon as a limit with `overdraft` has nothing left, as a call
+/// without a mode does.
+pub(super) fn peek_as_with_overdraft(plan: &mut Plan<'_>) {
+    for operation in &mut plan.operations {
+        if has_overdraft(operation) && !has_hits(operation) {
+            operation.quota = operation.quota.with_overdraft();
+        }
+    }
+}
+
 impl Decider {
     /// Gives an overdraft to the operations whose hits must count even if they are denied.
     #[inline(never)]
@@ -65,36 +83,42 @@ impl Decider {
         &self,
         active: &'a ActiveConfig,
         request: &Request<'a>,
-        source: Option<&CallSource>,
+        options: &CallOptions,
         plan: &mut Plan<'a>,
     ) {
-        allow_overdraft(plan);
-        if names_cost(request) && plan.operations.iter().any(ActiveConfig::is_barred) {
+        let mode = options.mode;
+        let may_be_late = options.may_have_late_cost(request);
+        allow_overdraft(plan, mode);
+        if may_be_late && plan.operations.iter().any(ActiveConfig::is_barred) {
             // Its request may have run before the suspension or the block.
             let mut own = self.plan(active, request, RecordUse::Quotas);
-            allow_overdraft(&mut own);
+            allow_overdraft(&mut own, mode);
             for (at, operation) in own.operations.into_iter().enumerate() {
                 let is_barred = plan.operations.get(at).is_some_and(ActiveConfig::is_barred);
-                if is_barred && (operation.quota.records_debt() || is_late_cost(&operation)) {
+                if is_barred && (operation.quota.records_debt() || is_late_cost(&operation, mode)) {
                     plan.operations.push(operation);
                 }
             }
         }
-        if names_cost(request) {
-            for operation in plan.operations.iter_mut().filter(|it| is_late_cost(it)) {
+        if may_be_late {
+            for operation in plan.operations.iter_mut().filter(|it| is_late_cost(it, mode)) {
                 self.room.admit_late_cost(operation, &self.ledger);
             }
         }
+        if mode == CallMode::Consume {
+            plan.is_late = true;
+            return;
+        }
         // An unlimited quota records no debt, so a denial by another limit would take its cost back.
-        plan.is_late = names_cost(request)
-            && plan.operations.iter().any(is_late_cost)
+        plan.is_late = may_be_late
+            && plan.operations.iter().any(|it| is_late_cost(it, mode))
             && plan.operations.iter().all(|it| has_overdraft(it) || ActiveConfig::is_barred(it));
         if self.may_refuse_for_overdraft(active)
             && let Some(limit) = plan.operations.iter().find_map(limit_that_needs_overdraft)
             // Beside such a cost, the zero may be a late cost too, and a denial would drop the other.
             && !plan.operations.iter().any(|it| has_cost(it) && may_drop(it))
         {
-            self.log_missing_overdraft(limit, "got `hits_addend: 0`", source);
+            self.log_missing_overdraft(limit, "got `hits_addend: 0`", options.source.as_ref());
             deny_and_keep_late_costs(plan);
         }
     }
@@ -104,11 +128,15 @@ impl Decider {
         self.nodes().is_none() && !active.responses.modes.shadow
     }
 
-    /// Whether a call of zero hits asks for a request whose cost would need a new durable counter,
-    /// while there is no room for one.
+    /// Whether a check or a call of zero hits asks for a request whose cost would need a new durable
+    /// counter, while there is no room for one.
     pub(super) fn lacks_room_for_cost(&self, plan: &Plan<'_>) -> bool {
         plan.operations.iter().any(|it| {
-            let is_asked = it.charge == Charge::Hits(0) && has_overdraft(it);
+            let is_asked = match plan.mode {
+                CallMode::CheckAndConsume => it.charge == Charge::Hits(0) && has_overdraft(it),
+                CallMode::Check => true,
+                CallMode::Consume => false,
+            };
             is_asked && it.quota.is_billed() && self.lacks_room(it)
         })
     }
@@ -155,10 +183,10 @@ fn limit_that_needs_overdraft<'a>(operation: &Operation<'a>) -> Option<&'a Limit
     if is_plain_rule { None } else { Some(limit) }
 }
 
-fn allow_overdraft(plan: &mut Plan<'_>) {
+fn allow_overdraft(plan: &mut Plan<'_>, mode: CallMode) {
     for operation in &mut plan.operations {
         let is_month = operation.quota.counts_refused_by_debt();
-        if has_overdraft(operation) {
+        if records_excess(operation, mode) {
             operation.quota = operation.quota.with_overdraft();
             // No cached denial may answer for a real debt.
             operation.quota.counts_refused &= !is_month;

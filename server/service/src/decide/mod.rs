@@ -6,6 +6,7 @@
 
 mod accounts;
 mod admit;
+mod at_node;
 pub(crate) mod audit_counter;
 mod call_options;
 mod check;

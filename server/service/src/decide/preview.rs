@@ -3,8 +3,9 @@
 use tollgate_core::bucket::Outcome;
 use tollgate_core::command::{Atomicity, Command, Reply};
 use tollgate_core::decision::Decision;
-use tollgate_core::descriptor::Request;
+use tollgate_core::descriptor::{CallMode, Request};
 use tollgate_core::plan::Plan;
+use tollgate_core::store::Preview;
 
 use super::{CallOptions, DecideError, Decider};
 use crate::ledger::leases::add_slices_to_remaining;
@@ -36,18 +37,20 @@ impl Decider {
         let atomicity = Atomicity::for_plan(&plan, active.responses.modes);
         let command = Command::Preview { charges: plan.charges(self.secret()), atomicity };
         // Boxed, so that the future of an authorization stays small.
-        let (current, mut outcomes) = match Box::pin(self.execute(command, options)).await?.reply {
+        let preview = match Box::pin(self.execute(command, options)).await?.reply {
             Reply::Previewed { peeked, outcomes }
                 if [peeked.len(), outcomes.len()] == [plan.operations.len(); 2] =>
             {
-                (peeked, outcomes)
+                Preview { peeked, outcomes }
             }
             _ => return Err(DecideError::Internal),
         };
+        let mut outcomes =
+            if plan.mode == CallMode::Check { preview.unspent() } else { preview.outcomes };
         add_slices_to_remaining(&plan, &mut outcomes, |key| {
             self.ledger.own().held(key, self.now())
         });
         let decision = Decision::new(&plan, &outcomes, active.responses.modes);
-        Ok(PreviewResult { plan, current, decision })
+        Ok(PreviewResult { plan, current: preview.peeked, decision })
     }
 }

@@ -10,7 +10,7 @@ use tollgate_core::plan::Plan;
 use tollgate_proto::agent::{DecideRequest, Descriptor};
 
 use super::check::{ChargeResult, outcomes_of};
-use super::late_costs::{is_late_cost, names_cost};
+use super::late_costs::is_late_cost;
 use super::unknown_limits::has_unknown_limit;
 use super::{CallOptions, DecideError, Decider};
 use crate::snapshot::ActiveConfig;
@@ -25,11 +25,12 @@ impl Decider {
         options: &CallOptions,
     ) -> bool {
         // The agent that has tagged a call answers for it.
-        if !options.may_overdraw || options.decision.is_some() || !names_cost(request) {
+        if !options.may_have_late_cost(request) || options.decision.is_some() {
             return false;
         }
         let only_node_knows = self.nodes().is_some() && has_unknown_limit(request, plan);
-        let has_cost = only_node_knows || plan.operations.iter().any(is_late_cost);
+        let has_cost =
+            only_node_knows || plan.operations.iter().any(|it| is_late_cost(it, plan.mode));
         has_cost && !request.has_refund_or_override() && self.ledger.pays_bills_once()
     }
 
@@ -41,7 +42,7 @@ impl Decider {
         active: &ActiveConfig,
         mut options: CallOptions,
     ) -> Result<ChargeResult<'a>, DecideError> {
-        let guard = self.backlog.open_cost(request);
+        let guard = self.backlog.open_cost(request, plan.mode);
         options.bill = Some(guard.tag());
         match self.charge_in_ledger(request, plan, active, options).await {
             Err(error) if error.is_retryable() && has_unknown_limit(request, plan) => Err(error),
@@ -74,7 +75,8 @@ impl Decider {
         let entries = Vec::from_iter(wire.iter().map(Descriptor::core_entries));
         let descriptors = &Descriptor::read_all(wire, &entries).ok_or(DecideError::Internal)?;
         let hits_addend = cost.hits_addend.into();
-        let request = Request { domain: &cost.domain, descriptors, hits_addend };
+        let (domain, mode) = cost.domain_and_mode();
+        let request = Request { domain, descriptors, hits_addend };
         if request.has_refund_or_override() {
             return Err(DecideError::Internal);
         }
@@ -82,10 +84,10 @@ impl Decider {
         if !active.can_decide(request.domain) {
             return Err(DecideError::NotLoaded);
         }
-        let options = CallOptions { may_overdraw: true, ..CallOptions::default() };
+        let options = CallOptions { may_overdraw: true, mode, ..CallOptions::default() };
         let mut plan = options.plan(self, &active, &request);
         // Other limits have followed their `on_unavailable`, and their windows may have ended.
-        plan.operations.retain(|it| is_late_cost(it));
+        plan.operations.retain(|it| is_late_cost(it, mode));
         for operation in &plan.operations {
             // A cost that waits for room must not keep the log busy.
             if operation.quota.storage == Storage::DurableIfPresent && self.lacks_room(operation) {

@@ -55,6 +55,9 @@ impl Reporter {
                 // Refused hits would close the window to the holders of slices.
                 && (limit.mode == Mode::Exact || outcome.after > outcome.before);
             let is_dropped = if outcome.over { !counts_refused } else { is_undone };
+            if quota.is_closed() {
+                continue;
+            }
             if !is_dropped || limit.overdraft == Overdraft::Off || quota.overdraws() || limit.shadow
             {
                 continue;
@@ -67,7 +70,7 @@ impl Reporter {
             }
             let stats = (active.stats.get(limit.id as usize))
                 .and_then(|cached| cached.get().cloned())
-                .unwrap_or_else(|| operation_stats(&self.statistics, plan, operation));
+                .unwrap_or_else(|| operation_stats(&self.statistics, active, plan, operation));
             metrics::count_dropped_hits(&limit.path, *hits);
             if let Some(number) = stats.dropped_charges.count() {
                 log!(
@@ -124,7 +127,7 @@ impl Reporter {
     ) {
         // In a cluster another node may settle it, so nothing would bound these entries.
         if let Some(hold) = hold.filter(|_| !self.ledger.is_replicated()) {
-            let stats_for = |operation| operation_stats(&self.statistics, plan, operation);
+            let stats_for = |operation| operation_stats(&self.statistics, active, plan, operation);
             let stats = plan.operations.iter().map(stats_for).collect();
             self.held.lock().insert(hold, stats);
         }
@@ -227,7 +230,7 @@ impl Reporter {
                         cached.get_or_init(|| configured_stats(names, plan, operation, limit))
                     }
                     _ => {
-                        looked_up = operation_stats(&self.statistics, plan, operation);
+                        looked_up = operation_stats(&self.statistics, active, plan, operation);
                         &looked_up
                     }
                 };
@@ -250,13 +253,18 @@ fn count_debt(stats: &LimitStats, quota: &Quota, outcome: &Outcome) {
 
 fn operation_stats(
     statistics: &Statistics,
+    active: &ActiveConfig,
     plan: &Plan<'_>,
     operation: &Operation<'_>,
 ) -> Arc<LimitStats> {
     let names = &statistics.limits;
+    let domain = operation.label.domain;
     match operation.limit {
-        None => override_stats(names, operation),
-        Some(limit) if limit.has_dynamic_stats => detailed_stats(names, plan, operation, limit),
+        // A limit that the caller has supplied is named after the descriptor.
+        None => named_by_request(names, active, domain, entry_levels(operation.label.entries)),
+        Some(limit) if limit.has_dynamic_stats => {
+            named_by_request(names, active, domain, levels(plan, operation, limit))
+        }
         Some(limit) => configured_stats(names, plan, operation, limit),
     }
 }
@@ -268,12 +276,13 @@ fn part_stats(
     active: &ActiveConfig,
     part: &Part,
 ) -> Option<Arc<LimitStats>> {
-    let matched =
-        active.with_plan(part.key, &part.text, |plan, one| operation_stats(statistics, plan, one));
+    let matched = active.with_plan(part.key, &part.text, |plan, one| {
+        operation_stats(statistics, active, plan, one)
+    });
     matched.or_else(|| {
         // Its rule is gone, or the caller supplied the limit.
         let (domain, entries) = Label::parse(&part.text)?;
-        Some(named_by_entries(&statistics.limits, domain, &entries))
+        Some(named_by_request(&statistics.limits, active, domain, entry_levels(&entries)))
     })
 }
 
@@ -289,25 +298,22 @@ fn configured_stats(
 }
 
 /// The stats of a limit whose name includes request values.
-fn detailed_stats(
+fn named_by_request(
     names: &LimitRegistry,
-    plan: &Plan<'_>,
-    operation: &Operation<'_>,
-    limit: &Limit,
+    active: &ActiveConfig,
+    domain: &str,
+    mut levels: Vec<String>,
 ) -> Arc<LimitStats> {
-    let domain = operation.label.domain;
-    let levels = levels(plan, operation, limit);
+    if active.responses.sanitizes_metric_dots {
+        for level in &mut levels {
+            *level = level.replace('.', "_");
+        }
+    }
     names.get_or_insert(Origin::Request, domain, &stat_name(domain, &levels), || levels.clone())
 }
 
-/// The stats of a caller-supplied limit, named after the descriptor.
-fn override_stats(names: &LimitRegistry, operation: &Operation<'_>) -> Arc<LimitStats> {
-    named_by_entries(names, operation.label.domain, operation.label.entries)
-}
-
-fn named_by_entries(names: &LimitRegistry, domain: &str, entries: &[Entry<'_>]) -> Arc<LimitStats> {
-    let levels: Vec<_> = entries.iter().map(|entry| level(entry.key, entry.value)).collect();
-    names.get_or_insert(Origin::Request, domain, &stat_name(domain, &levels), || levels.clone())
+fn entry_levels(entries: &[Entry<'_>]) -> Vec<String> {
+    entries.iter().map(|entry| level(entry.key, entry.value)).collect()
 }
 
 /// The levels of a limit's name; several limits of one rule are distinguished by their number.

@@ -3,11 +3,11 @@
 //! A rate-limit file lets unmatched descriptors pass, as envoyproxy/ratelimit does. In the domain of
 //! named limits, every descriptor asks for a limit, so an unmatched one is a mistake.
 
-use tollgate_core::descriptor::{Entry, Request};
+use tollgate_core::descriptor::{CallMode, Entry, Request};
 use tollgate_core::limit::{NAMED_DOMAIN, NAMED_KEY};
 use tollgate_core::plan::{Item, Plan};
 
-use super::late_costs::{has_overdraft, names_cost};
+use super::late_costs::has_overdraft;
 use super::{CallOptions, Decider};
 use crate::codes;
 use crate::snapshot::ActiveConfig;
@@ -44,8 +44,9 @@ impl Decider {
         if let Some(source) = &options.source {
             self.log_refusal(source.api, codes::UNKNOWN_LIMIT, &mistake);
         }
-        if options.may_overdraw && names_cost(request) && plan.operations.iter().all(has_overdraft)
-        {
+        let keeps_all =
+            options.mode == CallMode::Consume || plan.operations.iter().all(has_overdraft);
+        if options.may_have_late_cost(request) && keeps_all {
             // The other costs may be for work that is done.
             for item in plan.items.iter_mut().filter(|it| matches!(it, Item::Unmatched)) {
                 *item = Item::Counted(0..0);

@@ -14,6 +14,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use h2::RecvStream;
 use h2::server::SendResponse;
+use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{Request, Response};
 use tollgate_admin_api::role::PermissionSet;
@@ -26,7 +27,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::executor::{CallExecutor, CallTask, CallTimeout};
-use super::fail_closed::Protocol;
+use super::fail_closed::{Protocol, Refusal, SHOULD_RATE_LIMIT};
 use super::gated_body::GatedBody;
 use super::recv_body::RecvBody;
 use super::responder::{Interrupted, Responder};
@@ -100,7 +101,7 @@ impl Calls {
         if let Some(gate) = &handlers.gate
             && gate.is_closed()
             && let Some(response) =
-                refusal(gate, &handlers.unary.rate_limit, &call.head, &mut verified)
+                refusal(gate, &handlers.unary.rate_limit, &mut call, &mut verified)
         {
             return handlers.send(call.responder, response);
         }
@@ -137,9 +138,10 @@ impl Calls {
 fn refusal(
     gate: &Gate,
     service: &RateLimit,
-    head: &Parts,
+    call: &mut Call,
     verified: &mut Option<PermissionSet>,
 ) -> Option<Response<Body>> {
+    let head = &call.head;
     let path = head.uri.path();
     if path.starts_with(HEALTH) {
         return None;
@@ -149,7 +151,7 @@ fn refusal(
         return Some(response);
     }
     let error = gate.admit(Gate::token(&head.headers)).map(|found| *verified = found).err()?;
-    Some(Protocol::of(path).refuse_caller(service, error))
+    Some(Protocol::of(path).refuse_caller(service, error, call.body.arrived()))
 }
 
 fn head_bytes(head: &Parts) -> usize {
@@ -187,12 +189,22 @@ fn run_unary(
 
 impl Handlers {
     /// Has `tonic` answer a call, in a task.
-    fn route(self: Rc<Self>, call: Call) {
+    fn route(self: Rc<Self>, mut call: Call) {
         if head_bytes(&call.head) > HEAD_BYTES_MAX {
             let status = Status::resource_exhausted(format!(
                 "the call's headers exceed {HEAD_BYTES_MAX} bytes"
             ));
-            return self.refuse(call, status);
+            let is_grpc = reject_non_grpc(&call.head.method, &call.head.headers).is_none();
+            if !is_grpc || Protocol::of(call.head.uri.path()) != Protocol::RateLimit {
+                return self.refuse(call, status);
+            }
+            // A client can cause this with its `tracestate`, so the denial must have the call's mode
+            // even if the message is still under way. The long head is not kept meanwhile.
+            let request = Request::post(SHOULD_RATE_LIMIT).header(CONTENT_TYPE, "application/grpc");
+            let Ok(request) = request.extension(Refusal(status.clone())).body(()) else {
+                return self.refuse(call, status);
+            };
+            call.head = request.into_parts().0;
         }
         let Call { mut head, body, mut responder } = call;
         if let Some(response) = reject_non_grpc(&head.method, &head.headers) {
@@ -227,7 +239,7 @@ impl Handlers {
             let response = match response {
                 Ok(Ok(response)) => response,
                 Err(Interrupted::OverBudget(error)) => {
-                    protocol.refuse(&handlers.unary.rate_limit, error.into())
+                    protocol.refuse(&handlers.unary.rate_limit, error.into(), None)
                 }
                 Err(Interrupted::Reset) => return,
             };
@@ -253,9 +265,10 @@ impl Handlers {
 
     /// Fails a call with a status; one of Envoy gets a denial.
     fn refuse(&self, call: Call, status: Status) {
-        let Call { head, responder, .. } = call;
+        let Call { head, mut body, responder } = call;
+        let body = body.arrived();
         let rejection = reject_non_grpc(&head.method, &head.headers);
-        let refuse = || Protocol::of(head.uri.path()).refuse(&self.unary.rate_limit, status);
+        let refuse = || Protocol::of(head.uri.path()).refuse(&self.unary.rate_limit, status, body);
         self.send(responder, rejection.unwrap_or_else(refuse));
     }
 

@@ -10,8 +10,11 @@ use http::{HeaderMap, Response};
 use http_body_util::{BodyExt as _, Full};
 use tollgate_auth::Denial;
 use tollgate_auth::reasons;
+use tollgate_core::error_code::ErrorCode;
 use tollgate_proto::Encoder;
 use tollgate_proto::ext_proc::PROCESS;
+use tollgate_proto::ratelimit::quota_mode_of;
+use tollgate_proto::rls::RateLimitResponse;
 use tollgate_registry::access::{AccessError, AuthnError};
 use tollgate_telemetry::activity::Api;
 use tollgate_telemetry::metrics;
@@ -29,6 +32,12 @@ pub(super) const SHOULD_RATE_LIMIT: &str =
 
 /// Envoy's external authorization.
 pub(super) const AUTHORIZATION: &str = "/envoy.service.auth.v3.Authorization/";
+
+const TOO_LARGE: &str = "the request is too large to check; the bound is `bounds.max_message_size`";
+
+/// Marks a rate-limit call whose message is read only to learn the mode that its denial must repeat.
+#[derive(Clone)]
+pub(super) struct Refusal(pub(super) Status);
 
 /// The protocol of a call, which determines the form of its refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,21 +59,19 @@ impl Protocol {
         }
     }
 
-    /// The response to a call that fails before it reaches a service.
+    /// The response to a call that fails before it reaches a service. `body` is present if all of it
+    /// has arrived.
     #[cold]
-    pub(super) fn refuse(self, service: &RateLimit, status: Status) -> Response<Body> {
-        let reason = match status.code() {
-            Code::Unauthenticated | Code::PermissionDenied => reasons::PROXY_REFUSED,
-            // The node is at fault: the same request may succeed later.
-            Code::ResourceExhausted | Code::Unavailable => reasons::NO_ROOM,
-            Code::OutOfRange => reasons::BODY_TOO_LARGE,
-            _ => reasons::UNREADABLE_REQUEST,
-        };
+    pub(super) fn refuse(
+        self,
+        service: &RateLimit,
+        status: Status,
+        body: Option<&[u8]>,
+    ) -> Response<Body> {
+        let (reason, error) = explain(&status);
         let mut denial = Denial::new(reason);
-        let mut error = status.message();
         if reason == reasons::BODY_TOO_LARGE {
-            error = "the request is too large to check; the bound is `bounds.max_message_size`";
-            denial = Denial::with_message(reason, error);
+            denial = Denial::with_message(reason, TOO_LARGE);
         }
         let record = |api: Api| {
             metrics::count_unevaluated(api.name(), denial.kind);
@@ -72,8 +79,8 @@ impl Protocol {
         };
         match self {
             Self::RateLimit => {
-                service.count_failure(reason);
-                respond(frame::encode(&service.deny(reason, &error)))
+                let quota_mode = body.and_then(frame::single_message).map_or(0, quota_mode_of);
+                respond(frame::encode(&deny_rate_limit(service, &status, quota_mode)))
             }
             Self::ExtAuthz => {
                 record(Api::ExtAuthz);
@@ -88,14 +95,19 @@ impl Protocol {
     }
 
     /// The response to a caller that a closed listener does not admit.
-    pub(super) fn refuse_caller(self, service: &RateLimit, error: AccessError) -> Response<Body> {
+    pub(super) fn refuse_caller(
+        self,
+        service: &RateLimit,
+        error: AccessError,
+        body: Option<&[u8]>,
+    ) -> Response<Body> {
         let status = Status::from(DecisionApiError::from(error));
         // A node that cannot check tokens has an outage, for which the filter has a failure mode.
         let is_stale = error == AccessError::Unauthenticated(AuthnError::Stale);
         if self == Self::Other || self == Self::RateLimit && is_stale {
             return status.into_http();
         }
-        self.refuse(service, Status::unauthenticated(status.message()))
+        self.refuse(service, Status::unauthenticated(status.message()), body)
     }
 
     /// Passes a response of `tonic` through, replacing an error with a denial.
@@ -105,10 +117,33 @@ impl Protocol {
         response: Response<Body>,
     ) -> Response<Body> {
         match Status::from_header_map(response.headers()) {
-            Some(status) if status.code() != Code::Ok => self.refuse(service, status),
+            Some(status) if status.code() != Code::Ok => self.refuse(service, status, None),
             _ => response,
         }
     }
+}
+
+/// The reason for a refusal with this status, and the message for the log.
+fn explain(status: &Status) -> (ErrorCode, &str) {
+    let reason = match status.code() {
+        Code::Unauthenticated | Code::PermissionDenied => reasons::PROXY_REFUSED,
+        // The node is at fault: the same request may succeed later.
+        Code::ResourceExhausted | Code::Unavailable => reasons::NO_ROOM,
+        Code::OutOfRange => return (reasons::BODY_TOO_LARGE, TOO_LARGE),
+        _ => reasons::UNREADABLE_REQUEST,
+    };
+    (reason, status.message())
+}
+
+/// Counts and denies a rate-limit call that is refused with `status`.
+pub(super) fn deny_rate_limit(
+    service: &RateLimit,
+    status: &Status,
+    quota_mode: i32,
+) -> RateLimitResponse {
+    let (reason, error) = explain(status);
+    service.count_failure(reason);
+    service.deny(reason, &error, quota_mode)
 }
 
 fn respond(frame: Bytes) -> Response<Body> {

@@ -80,9 +80,11 @@ pub(super) fn rate_limit() -> impl Strategy<Value = Vec<u8>> {
         })
     });
     let descriptors = (vec(descriptor, 12), count()).prop_map(|(all, count)| all[..count].to_vec());
-    (text(&["tollgate", "tollgate", "other"]), descriptors, 0..3_u32).prop_map(
-        |(domain, descriptors, hits_addend)| {
-            message!(RateLimitRequest { domain, descriptors, hits_addend }).encode_to_vec()
+    let quota_mode = prop_oneof![0..4, Just(0), -1..5];
+    (text(&["tollgate", "tollgate", "other"]), descriptors, 0..3_u32, quota_mode).prop_map(
+        |(domain, descriptors, hits_addend, quota_mode)| {
+            message!(RateLimitRequest { domain, descriptors, hits_addend, quota_mode })
+                .encode_to_vec()
         },
     )
 }

@@ -8,7 +8,7 @@ use http::header::{AUTHORIZATION, USER_AGENT};
 use tollgate_auth::reasons;
 use tollgate_config::UnitMultiplier;
 use tollgate_core::decision::{Code, Decision, Modes};
-use tollgate_core::descriptor::{Descriptor, Override, Request};
+use tollgate_core::descriptor::{CallMode, Descriptor, Override, Request};
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::plan::Plan;
 use tollgate_proto::ratelimit::{self, RequestBounds, RequestView};
@@ -87,9 +87,12 @@ impl RateLimit {
         call: CallInfo,
         headers: &HeaderMap,
     ) -> Result<RateLimitResponse, CallError> {
-        let answer = self.decide(message, call, headers).await;
-        match &answer {
-            Ok(response) => self.decisions.count(response),
+        let mut answer = self.decide(message, call, headers).await;
+        match &mut answer {
+            Ok(response) => {
+                response.quota_mode = message.quota_mode;
+                self.decisions.count(response);
+            }
             Err(error) => self.count_error(error),
         }
         answer
@@ -105,8 +108,8 @@ impl RateLimit {
         buffer: &mut Vec<u8>,
     ) -> Option<Result<(), CallError>> {
         let active = self.decider.active();
-        // Dynamic metadata repeats the owned message.
-        if active.responses.dynamic_metadata {
+        // Only the owned response has these.
+        if active.responses.dynamic_metadata || !active.responses.extra_headers.is_empty() {
             return None;
         }
         let view = RequestView::decode(message, &self.bounds)?;
@@ -114,6 +117,7 @@ impl RateLimit {
         if descriptors.len() >= time_slice::SLICE_DECISIONS {
             return None;
         }
+        let mode = ratelimit::call_mode(view.quota_mode(), &descriptors).ok()?;
         let request = view.request(&descriptors);
         if request.domain == envoy::DOMAIN
             || request.has_refund_or_override()
@@ -121,7 +125,7 @@ impl RateLimit {
         {
             return None;
         }
-        let checked = match self.decider.check(&active, &request, self.options(call)).await {
+        let checked = match self.decider.check(&active, &request, self.options(call, mode)).await {
             Ok(checked) => checked,
             Err(error) => {
                 let error = error.into();
@@ -136,16 +140,18 @@ impl RateLimit {
             let (style, names) = (active.headers(domain), &active.responses.header_names);
             ratelimit::encode_headers(response, decision, style, names, checked.now);
         }
+        ratelimit::encode_quota_mode(view.quota_mode(), response);
         self.decisions.count_verdict(decision.overall == Code::Ok);
         Some(Ok(()))
     }
 
-    fn options(&self, call: CallInfo) -> CallOptions {
+    fn options(&self, call: CallInfo, mode: CallMode) -> CallOptions {
         let source = Some(CallSource { api: self.api, parent: call.parent });
         CallOptions {
             deadline: call.deadline,
             source,
             may_overdraw: true,
+            mode,
             ..CallOptions::default()
         }
     }
@@ -165,19 +171,29 @@ impl RateLimit {
     }
 
     /// The response to a call that cannot be decided. It has no statuses, since nothing was counted.
+    /// Unless it repeats the call's `quota_mode`, Envoy takes it for an error.
     #[cold]
-    pub(crate) fn deny(&self, reason: ErrorCode, error: &dyn Display) -> RateLimitResponse {
+    pub(crate) fn deny(
+        &self,
+        reason: ErrorCode,
+        error: &dyn Display,
+        quota_mode: i32,
+    ) -> RateLimitResponse {
         self.decider.log_refusal(self.api, reason, error);
         let is_shadow = self.decider.active().responses.modes.shadow;
         let code = if is_shadow { WireCode::Ok } else { WireCode::OverLimit };
-        message!(RateLimitResponse { overall_code: code.into() })
+        message!(RateLimitResponse { overall_code: code.into(), quota_mode })
     }
 
     /// Turns an error into a denial, unless it is Envoy's failure mode that should decide.
     #[cold]
-    pub(super) fn deny_unless_outage(&self, error: CallError) -> Result<RateLimitResponse, Status> {
+    pub(super) fn deny_unless_outage(
+        &self,
+        error: CallError,
+        quota_mode: i32,
+    ) -> Result<RateLimitResponse, Status> {
         if error.is_denial() {
-            return Ok(self.deny(error.error_code(), &error));
+            return Ok(self.deny(error.error_code(), &error, quota_mode));
         }
         Err(error.into())
     }
@@ -192,6 +208,7 @@ impl RateLimit {
         let message = &*shorten_values(message, &self.bounds, &active.limits);
         let entries = ratelimit::entries(message, &self.bounds)?;
         let descriptors = ratelimit::descriptors(message, &entries)?;
+        let mode = ratelimit::call_mode(message.quota_mode, &descriptors)?;
         let request = Request {
             domain: &message.domain,
             descriptors: &descriptors,
@@ -208,16 +225,23 @@ impl RateLimit {
             let authorization = headers.get(AUTHORIZATION).cloned();
             Box::new(Credential { authorization, ..anonymous.clone() })
         });
-        let options = CallOptions { credential, ..self.options(call) };
+        let options = CallOptions { credential, ..self.options(call, mode) };
         let checked = self.decider.check(&active, &request, options).await?;
         let reads = || reads_multiplier(active.responses.unit_multiplier, headers, &descriptors);
         let mut response = ratelimit::response(&checked.decision, &reads);
+        let extra_headers = &active.responses.extra_headers;
+        ratelimit::add_extra_headers(&mut response, &checked.decision, extra_headers, checked.now);
         if let Some(domain) = checked.plan.domain {
             let (style, names) = (active.headers(domain), &active.responses.header_names);
             ratelimit::add_headers(&mut response, &checked.decision, style, names, checked.now);
         }
         if active.responses.dynamic_metadata {
-            let metadata = ratelimit::dynamic_metadata(message, &checked.plan, &checked.decision);
+            let metadata = ratelimit::dynamic_metadata(
+                message,
+                &descriptors,
+                &checked.plan,
+                &checked.decision,
+            );
             response.dynamic_metadata = Some(metadata);
         }
         Ok(response)
@@ -247,6 +271,9 @@ fn reads_multiplier(
     }
 }
 
+#[cfg(test)]
+#[path = "mode_tests.rs"]
+mod mode_tests;
 #[cfg(test)]
 #[path = "multiplier_tests.rs"]
 mod multiplier_tests;

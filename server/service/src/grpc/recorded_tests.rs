@@ -1,5 +1,5 @@
-//! Compares our responses with recordings of the reference service: codes, limits, remaining hits,
-//! headers (except the time-dependent reset) and dynamic metadata.
+//! Compares our responses with recordings of the reference service at commit f69b44c: codes, modes,
+//! limits, remaining hits, headers (except the time-dependent reset) and dynamic metadata.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -61,6 +61,7 @@ fn recorded_form(response: &RateLimitResponse) -> Json {
         .collect();
     serde_json::json!({
         "overall": response.overall_code,
+        "mode": response.quota_mode,
         "statuses": response.statuses.iter().map(status).collect::<Vec<_>>(),
         "headers": headers,
         "metadata": response.dynamic_metadata.as_ref().map(|metadata| {
@@ -90,7 +91,9 @@ fn json(value: &Value) -> Json {
 }
 
 fn responses_match_the_reference_recordings(kind: LedgerKind) {
-    let Some(dir) = test_vectors::dir("ratelimit-recorded", "recorded answers") else { return };
+    let Some(dir) = test_vectors::dir("ratelimit-recorded-f69b44c", "recorded answers") else {
+        return;
+    };
     let text = std::fs::read_to_string(dir.join("cases.jsonl")).unwrap();
     let cases: Vec<Case> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let service = service(kind, &cases);
@@ -110,7 +113,7 @@ fn responses_match_the_reference_recordings(kind: LedgerKind) {
         }
     }
     assert!(different.is_empty(), "{} differ:\n{}", different.len(), different.join("\n"));
-    assert_eq!(equal, 960);
+    assert_eq!(equal, 1_920);
 }
 
 on_both! {

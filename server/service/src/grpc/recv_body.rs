@@ -48,6 +48,11 @@ impl RecvBody {
         }
     }
 
+    /// The body of a call that is being refused, if it has arrived.
+    pub(super) fn arrived(&mut self) -> Option<&[u8]> {
+        if self.complete().is_some() { self.complete() } else { self.peek_complete() }
+    }
+
     /// The body for `tonic`. Its connection merges the small frames that wait.
     pub(super) fn into_streamed(self, bodies: &OpenBodies, headers: &HeaderMap) -> StreamedBody {
         StreamedBody { peeked: self.peeked, rest: bodies.open(self.stream, headers, None) }

@@ -9,6 +9,7 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, Method};
 use tollgate_proto::grpc;
+use tollgate_proto::ratelimit::quota_mode_of;
 use tollgate_proto::v1::AuthorizeView;
 use tollgate_runtime::time_slice;
 use tollgate_telemetry::catch_panic::catch_panic_async;
@@ -104,16 +105,16 @@ impl UnaryServices {
                 self.rate_limit.answer_encoded(message, call, headers, frame.buffer()).await?;
             Some(match result {
                 Ok(()) => Ok(frame.finish()),
-                Err(error) => self.deny_unless_outage(error),
+                Err(error) => self.deny_unless_outage(error, message),
             })
         };
-        let panicked = || Some(self.deny_unless_outage(DecideError::Internal.into()));
+        let panicked = || Some(self.deny_unless_outage(DecideError::Internal.into(), message));
         finish(timer, catch_panic_async(answer, panicked).await)
     }
 
     #[cold]
-    fn deny_unless_outage(&self, error: CallError) -> Result<Bytes, Status> {
-        Ok(frame::encode(&self.rate_limit.deny_unless_outage(error)?))
+    fn deny_unless_outage(&self, error: CallError, message: &[u8]) -> Result<Bytes, Status> {
+        Ok(frame::encode(&self.rate_limit.deny_unless_outage(error, quota_mode_of(message))?))
     }
 
     /// The same for `Check`, which never fails with a status.

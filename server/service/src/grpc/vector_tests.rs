@@ -90,7 +90,7 @@ fn zero_hits_spend_nothing(kind: LedgerKind) {
 
 fn zero_limit_denies_every_hit(kind: LedgerKind) {
     let service = plain(kind);
-    assert_eq!(codes(&check(&service, &one("zero", "", Some(0)))).0, OK);
+    assert_eq!(codes(&check(&service, &one("zero", "", Some(0)))).0, OVER);
     assert_eq!(codes(&check(&service, &one("zero", "", Some(1)))).0, OVER);
 }
 
@@ -131,13 +131,13 @@ fn quota_descriptors_deny_only_together(kind: LedgerKind) {
     assert_eq!(codes(&check(&service, &with_normal)).0, OVER, "all quota descriptors are over");
 }
 
-fn global_quota_mode_passes_unmatched(kind: LedgerKind) {
+fn quota_mode_ignores_unmatched(kind: LedgerKind) {
     let both = format!("{},{}", one("qa", "", None), one("nowhere", "", None));
-    for (quota, expected) in [(false, OVER), (true, OK)] {
+    for quota in [false, true] {
         let modes = Modes { quota, ..Modes::default() };
         let service = service(kind, ResponseOptions { modes, ..ResponseOptions::default() });
         assert_eq!(codes(&check(&service, &both)).0, OK);
-        assert_eq!(codes(&check(&service, &both)).0, expected);
+        assert_eq!(codes(&check(&service, &both)).0, OVER);
     }
 }
 
@@ -203,7 +203,7 @@ on_both! {
     shared_wildcard_uses_one_bucket,
     override_needs_a_known_domain,
     quota_descriptors_deny_only_together,
-    global_quota_mode_passes_unmatched,
+    quota_mode_ignores_unmatched,
     replaced_limit_is_not_counted,
     unlimited_rule_can_replace_limits,
     shadow_rule_over_limit_passes,

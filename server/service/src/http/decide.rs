@@ -71,9 +71,11 @@ impl Handler for DecideHttp {
         let mut response = match (head.uri.path(), &head.method) {
             // Any method, as the reference service takes it.
             ("/json", _) => with_peer(&head, self.decide(&head, body)).await,
-            ("/healthcheck", &Method::GET | &Method::HEAD) => self.healthcheck(),
+            ("/healthcheck" | "/ready", &Method::GET | &Method::HEAD) => self.healthcheck(),
             (openapi::PATH, &Method::GET | &Method::HEAD) => respond::openapi(),
-            ("/healthcheck" | openapi::PATH, _) => respond::method_not_allowed("GET, HEAD"),
+            ("/healthcheck" | "/ready" | openapi::PATH, _) => {
+                respond::method_not_allowed("GET, HEAD")
+            }
             (path, _) if self.decision_api.is_for_proxies(path) && !self.is_proxy(&head) => {
                 self.refuse_peer(&head)
             }
@@ -116,7 +118,7 @@ impl DecideHttp {
             Ok(body) => body,
             Err(BodyError::OverBudget(error)) => return refuse(&self.count_error(error.into())),
             Err(error @ BodyError::Unreadable(_)) => {
-                return self.deny(&self.count_error(CallError::Malformed(error.to_string())));
+                return self.deny(&self.count_error(CallError::Malformed(error.to_string())), 0);
             }
             Err(error) => {
                 return refuse(&self.count_error(CallError::Malformed(error.to_string())));
@@ -129,7 +131,9 @@ impl DecideHttp {
             };
             match self.rate_limit.answer_caller(&message, call, &head.headers).await {
                 Ok(response) => respond_json(&response),
-                Err(error @ CallError::Refused(_)) if error.is_denial() => self.deny(&error),
+                Err(error @ CallError::Refused(_)) if error.is_denial() => {
+                    self.deny(&error, message.quota_mode)
+                }
                 Err(error) => refuse(&error),
             }
         };
@@ -137,8 +141,8 @@ impl DecideHttp {
     }
 
     /// Denies a call that a client's values can have spoiled. Many callers look only for 429.
-    fn deny(&self, error: &CallError) -> FullResponse {
-        respond_json(&self.rate_limit.deny(error.error_code(), error))
+    fn deny(&self, error: &CallError, quota_mode: i32) -> FullResponse {
+        respond_json(&self.rate_limit.deny(error.error_code(), error, quota_mode))
     }
 
     /// Counts an error for a message that never reached the adapter.
@@ -161,7 +165,7 @@ impl DecideHttp {
             Some(_) => web_page::is_posing_as_proxy(head) && self.is_proxy(head),
             None if web_page::has_browser_headers(head) => {
                 let is_passed_on = self.is_proxy(head) && web_page::is_passed_on(head);
-                !is_passed_on && !matches!(path, "/healthcheck" | openapi::PATH)
+                !is_passed_on && !matches!(path, "/healthcheck" | "/ready" | openapi::PATH)
             }
             None => false,
         };
@@ -226,7 +230,7 @@ impl DecideHttp {
 /// The response to a request that the gate refuses.
 fn refusal(gate: &Gate, head: &mut Parts) -> Option<FullResponse> {
     let path = head.uri.path();
-    if matches!(path, "/healthcheck" | openapi::PATH) {
+    if matches!(path, "/healthcheck" | "/ready" | openapi::PATH) {
         return None;
     }
     let Some(form) = ProxyKind::from_path(path) else {

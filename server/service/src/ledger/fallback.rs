@@ -8,11 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tollgate_core::bucket::Outcome;
+use tollgate_core::command::{Atomicity, Command, Reply};
 use tollgate_core::decision::{Code, Decision, Modes};
-use tollgate_core::descriptor::Charge;
+use tollgate_core::descriptor::{CallMode, Charge};
 use tollgate_core::limit::{OnUnavailable, Quota};
 use tollgate_core::plan::{Operation, Plan};
-use tollgate_core::store::ShardBounds;
+use tollgate_core::store::{Preview, ShardBounds};
 use tollgate_core::time::{Clock, Monotonic, Now};
 use tollgate_telemetry::metrics;
 
@@ -101,15 +102,35 @@ impl Ledger {
         } else {
             let Fallback { counters, bounds, .. } = &self.fallback;
             let counters = counters.get_or_init(|| LocalLedger::new(*bounds, now));
-            counters.charge_all(&local, plan.is_atomic(), now, passes)?
+            if plan.mode == CallMode::Check {
+                self.judge(counters, &local, now)?
+            } else {
+                counters.charge_all(&local, plan.is_atomic(), now, passes)?
+            }
         };
         // A denial promises that nothing was billed.
-        if plan.is_billed && error.may_be_executed() && !passes(&local) {
+        let may_bill = plan.is_billed && plan.mode != CallMode::Check;
+        if may_bill && error.may_be_executed() && !passes(&local) {
             metrics::count_unavailable_answer(OnUnavailable::Error);
             return Err(error);
         }
         policies.iter().copied().for_each(metrics::count_unavailable_answer);
         Ok((merge(&local), now))
+    }
+
+    /// The outcomes of a check, which spends nothing.
+    fn judge(
+        &self,
+        counters: &LocalLedger,
+        operations: &[Operation<'_>],
+        now: Now,
+    ) -> Result<Vec<Outcome>, DecideError> {
+        let charges = operations.iter().map(|it| it.to_charge_op(&self.secret)).collect();
+        let command = Command::Preview { charges, atomicity: Atomicity::Independent };
+        match counters.execute(&command, &|| now)?.reply {
+            Reply::Previewed { peeked, outcomes } => Ok(Preview { peeked, outcomes }.unspent()),
+            _ => Err(DecideError::Internal),
+        }
     }
 }
 

@@ -203,6 +203,22 @@ fn only_checks_use_the_fallback() {
 }
 
 #[test]
+fn call_that_only_checks_spends_no_local_share() {
+    let fixture = Fixture::new();
+    let active = fixture.decider.active();
+    let remaining = |mode| {
+        fixture.fake.fail(LedgerError::NoLeader);
+        with_request(&["local"], None, |request| {
+            let options = CallOptions { mode, ..CallOptions::default() };
+            let checked = fixture.decider.check(&active, request, options).block_on().unwrap();
+            checked.decision.statuses[0].remaining
+        })
+    };
+    let modes = [CallMode::Check, CallMode::Check, CallMode::Consume, CallMode::Check];
+    assert_eq!(modes.map(remaining), [3, 3, 2, 2]);
+}
+
+#[test]
 fn responses_are_counted_by_policy() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let handle = recorder.handle();

@@ -40,6 +40,7 @@ fn deny(operation: &mut Operation<'_>, limit: &'static Limit) {
     operation.key = Key::from_halves(operation.key.high(), !operation.key.low());
     operation.quota = nothing();
     operation.limit = Some(limit);
+    operation.quota_mode = limit.quota_mode;
     // Zero hits would fit. Envoy asks with those for a request whose cost it reports afterwards.
     if operation.charge == Charge::Hits(0) {
         operation.charge = Charge::Hits(1);

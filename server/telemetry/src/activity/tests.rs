@@ -30,6 +30,7 @@ fn charge(activity: &Activity, limit: &LimitStats, user: u64, before: u64) {
         limit: None,
         label: Label { domain: "d", entries: &[Entry { key: "user", value: &value }], named: None },
         first_shared: None,
+        quota_mode: false,
         tier: None,
     };
     let (over, after, reset_after) = (before >= 10, before + 1, Duration::ZERO);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, UnixDatagram, UnixListener};
 use tollgate_core::hit_stats::HitStats;
 use tollgate_core::time::{Clock, ManualClock, Wall};
 
@@ -133,6 +133,31 @@ async fn returning_peer_receives_missed_counts() {
     let (mut peer, _) = accept(&listener).await;
     let all = sums(&mut peer, 2).await;
     assert_eq!(all["ratelimit.service.rate_limit.d.k.total_hits"], 4);
+}
+
+#[tokio::test]
+async fn dogstatsd_reaches_a_unix_socket_of_either_type() {
+    let dir = tempfile::tempdir().unwrap();
+    let flush = async |scheme: &str, file: &str| {
+        let (_, mut exporter) = exporter(Protocol::Dogstatsd, 8_125);
+        exporter.settings.host = format!("{scheme}://{}", dir.path().join(file).display());
+        exporter.flush().await.unwrap();
+    };
+    let line = b"ratelimit.service.config_load_success:1|c\n";
+    let datagrams = UnixDatagram::bind(dir.path().join("datagrams")).unwrap();
+    for scheme in ["unix", "unixgram"] {
+        flush(scheme, "datagrams").await;
+        let mut datagram = [0; 2_048];
+        let bytes = datagrams.recv(&mut datagram).await.unwrap();
+        assert_eq!(&datagram[..bytes], line);
+    }
+    let listener = UnixListener::bind(dir.path().join("stream")).unwrap();
+    for scheme in ["unix", "unixstream"] {
+        flush(scheme, "stream").await;
+        let mut received = Vec::new();
+        listener.accept().await.unwrap().0.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, [&[42, 0, 0, 0][..], line].concat());
+    }
 }
 
 #[tokio::test]

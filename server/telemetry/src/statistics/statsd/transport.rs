@@ -1,4 +1,4 @@
-//! TCP or UDP transport to a statsd peer, with a timeout on every step.
+//! TCP, UDP or Unix transport to a statsd peer, with a timeout on every step.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::{TcpStream, UdpSocket, UnixDatagram, UnixStream};
 use tokio::time::timeout;
 use tollgate_runtime::connect;
 use tollgate_runtime::dns::{Name, OnNotFound};
@@ -31,6 +31,9 @@ const DATAGRAM_BYTES_MAX: usize = 1_432;
 pub(super) enum Transport {
     Tcp(TcpStream),
     Udp(UdpPeer),
+    UnixDatagram(UnixDatagram),
+    /// Each chunk follows its length, as dogstatsd expects on a stream.
+    UnixStream(UnixStream),
 }
 
 /// Sends datagrams to one address of a name, and moves to the next if that one refuses them.
@@ -62,6 +65,11 @@ impl Transport {
     /// Connects to the peer.
     pub(super) async fn open(settings: &Statsd, name: &Arc<Name>) -> io::Result<Self> {
         let opening = async {
+            if settings.protocol == Protocol::Dogstatsd
+                && let Some((scheme, path)) = settings.host.split_once("://")
+            {
+                return Self::open_unix(scheme, path).await;
+            }
             Ok(match settings.protocol {
                 Protocol::StatsdTcp => {
                     Self::Tcp(connect::to_name(name, settings.port, OnNotFound::Forget).await?)
@@ -75,22 +83,44 @@ impl Transport {
         with_timeout(CONNECT_TIMEOUT, opening).await
     }
 
+    /// As in Datadog's clients, the scheme `unix` stands for a socket of either type.
+    async fn open_unix(scheme: &str, path: &str) -> io::Result<Self> {
+        let datagram = || {
+            let socket = UnixDatagram::unbound()?;
+            socket.connect(path)?;
+            Ok(Self::UnixDatagram(socket))
+        };
+        let stream = async || UnixStream::connect(path).await.map(Self::UnixStream);
+        match scheme {
+            "unixgram" => datagram(),
+            "unixstream" => stream().await,
+            "unix" => match datagram() {
+                Ok(transport) => Ok(transport),
+                Err(_) => stream().await,
+            },
+            _ => Err(io::Error::other(format!(
+                "unknown scheme `{scheme}`; write a host name, or `unix://PATH`"
+            ))),
+        }
+    }
+
     /// Looks the name up again, and keeps the transport unless the peer has moved, of which it
     /// gives no notice. An open connection outlives the deletion of its name.
     pub(super) async fn follow(mut self, name: &Arc<Name>, port: u16) -> Option<Self> {
-        let found = with_timeout(CONNECT_TIMEOUT, async { Ok(name.resolve(port).await?) }).await;
-        match (&mut self, found) {
-            (Self::Tcp(stream), Ok(found)) => {
-                found.contains(&stream.peer_addr().ok()?).then_some(self)
-            }
-            (Self::Tcp(_), Err(_)) => Some(self),
-            (Self::Udp(peer), Ok(mut found)) => {
+        let resolve = || with_timeout(CONNECT_TIMEOUT, async { Ok(name.resolve(port).await?) });
+        match &mut self {
+            Self::Tcp(stream) => match resolve().await {
+                Ok(found) if !found.contains(&stream.peer_addr().ok()?) => None,
+                Ok(_) | Err(_) => Some(self),
+            },
+            Self::Udp(peer) => {
+                let mut found = resolve().await.ok()?;
                 let current = found.iter().position(|one| Some(one) == peer.addresses.first())?;
                 found.rotate_left(current);
                 peer.addresses = found;
                 Some(self)
             }
-            (Self::Udp(_), Err(_)) => None,
+            Self::UnixDatagram(_) | Self::UnixStream(_) => Some(self),
         }
     }
 
@@ -120,6 +150,12 @@ impl Transport {
                     Ok(())
                 }
                 Self::Udp(peer) => peer.send(chunk).await,
+                Self::UnixDatagram(socket) => socket.send(chunk).await.map(drop),
+                // The peer discards a chunk that is cut short, so a failure has sent nothing.
+                Self::UnixStream(stream) => {
+                    let length = u32::try_from(chunk.len()).map_err(io::Error::other)?;
+                    stream.write_all(&[&length.to_le_bytes()[..], chunk].concat()).await
+                }
             }
         };
         match with_timeout(WRITE_TIMEOUT, sending).await {
