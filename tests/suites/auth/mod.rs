@@ -22,6 +22,7 @@ mod identity_headers;
 mod introspection;
 mod jwks;
 mod jwt_differential;
+mod jwt_import;
 mod key_uses;
 mod layer;
 mod lookalikes;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// A value that may be absent.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Field<'a>(Option<&'a Value>);
 
 impl<'a> Field<'a> {
@@ -75,27 +75,60 @@ impl<'a> Field<'a> {
         list.into_iter().flatten().map(Self::new)
     }
 
-    /// The texts of a list.
-    pub(super) fn texts(self) -> Vec<&'a str> {
-        self.list().filter_map(Self::text).collect()
-    }
-
     /// The fields of a mapping.
     pub(super) fn entries(self) -> impl Iterator<Item = (&'a str, Self)> {
         let map = self.0.and_then(Value::as_object);
         map.into_iter().flatten().map(|(name, value)| (name.as_str(), Self::new(value)))
     }
 
-    /// Seconds, as protobuf writes them: `300s` or `0.5s`.
-    pub(super) fn seconds(self) -> Option<u64> {
-        let seconds: f64 = self.text()?.strip_suffix('s')?.parse().ok()?;
-        (0.0..1e12).contains(&seconds).then_some(seconds.ceil() as u64)
+    /// The elements of a repeated field of protobuf, for which Envoy also takes a single value.
+    pub(super) fn repeated(self) -> Vec<Self> {
+        match self.0 {
+            None => Vec::new(),
+            Some(Value::Array(_)) => self.list().collect(),
+            Some(_) => vec![self],
+        }
     }
-}
 
-/// A note for each field of `source` that is not `known`.
-pub(super) fn skipped_fields(source: Field<'_>, known: &[&str]) -> impl Iterator<Item = String> {
-    source.others(known).into_iter().map(|name| format!("skipped unsupported field `{name}`"))
+    /// A boolean in any spelling that Envoy reads.
+    pub(super) fn boolean(self) -> Option<bool> {
+        match self.scalar().to_ascii_lowercase().as_str() {
+            "true" | "yes" | "y" | "on" => Some(true),
+            "false" | "no" | "n" | "off" => Some(false),
+            _ => None,
+        }
+    }
+
+    /// The whole seconds of a duration of protobuf: `300s`, `0.5s` or `{seconds: 300}`.
+    pub(super) fn seconds(self) -> Option<u64> {
+        let Some(text) = self.text() else { return self.get("seconds").number() };
+        let seconds: f64 = text.strip_suffix('s')?.parse().ok()?;
+        if (0.0..1e12).contains(&seconds) { Some(seconds as u64) } else { None }
+    }
+
+    /// This value and all values within it, each before its parts.
+    pub(super) fn descendants(self) -> Vec<Self> {
+        let mut found = Vec::new();
+        let mut pending = vec![self];
+        while let Some(next) = pending.pop() {
+            found.push(next);
+            let start = pending.len();
+            pending.extend(next.list());
+            pending.extend(next.entries().map(|(_, value)| value));
+            pending[start..].reverse();
+        }
+        found
+    }
+
+    /// Whether any text or key within this value contains `word`.
+    pub(super) fn mentions(self, word: &str) -> bool {
+        self.0.is_some_and(|value| value.to_string().contains(word))
+    }
+
+    /// Whether both are the same place of a document, and not merely equal.
+    pub(super) fn is_same(self, other: Self) -> bool {
+        self.0.map(std::ptr::from_ref) == other.0.map(std::ptr::from_ref)
+    }
 }
 
 fn camel_case(name: &str) -> String {
