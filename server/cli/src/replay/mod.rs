@@ -21,8 +21,10 @@ use crate::output::{JsonOutput, Output, human_count, print_err, sanitize};
 
 const AFTER_HELP: &str = "\
 The command reads Tollgate's own access log, the combined format of nginx and
-Apache, Envoy's default format, and JSON lines. It recognizes the format and
-gzip by itself, and merges several logs by time. It needs no node or secret.
+Apache, the logs of Envoy, HAProxy and AWS's load balancers, and JSON as lines
+or arrays. It recognizes the format, gzip, and the prefixes of kubectl, Compose
+and syslog by itself, and merges several logs by time. It needs no node or
+secret.
 
 For each limit it prints the denials, the callers' peaks, and the smallest
 number that would deny 1%, 0.1% and none of the callers.
@@ -91,9 +93,6 @@ impl ReplayArgs {
             fields: self.fields.clone(),
             top: self.top.max(PAGE_CALLERS),
         })?;
-        if report.requests == 0 {
-            return Err(no_requests(&report));
-        }
         let page =
             self.html.as_ref().map(|path| (path, html(&report, &self.config.to_string_lossy())));
         report.truncate(self.top);
@@ -178,16 +177,4 @@ impl Read for CountingReader {
 fn host(text: &str) -> Result<String, &'static str> {
     let is_host = tollgate_core::route::normalize_host(text).is_some();
     is_host.then(|| text.to_owned()).ok_or("expected a host, such as `api.example.com`")
-}
-
-fn no_requests(report: &Report) -> CliError {
-    let message = match report.skipped.iter().max_by_key(|skipped| skipped.lines) {
-        Some(most) => format!(
-            "no line is a request that can be replayed; {}: {}; for JSON with other names, pass \
-             `--field`",
-            most.first, most.reason
-        ),
-        None => "the log is empty".to_owned(),
-    };
-    CliError::new(Cause::Other, message, HELP_COMMAND)
 }

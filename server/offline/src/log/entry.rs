@@ -2,13 +2,16 @@
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use http::header::USER_AGENT;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tollgate_auth::{Identity, LoggedRequest, reasons};
+use tollgate_core::address::parse_address;
 use tollgate_core::error_code::ErrorCode;
-use tollgate_core::time::Wall;
+use tollgate_core::route::normalize_host;
+use tollgate_core::time::{Wall, saturating_nanos};
 use tollgate_edge::NoResponse;
 
 use super::responses::Response;
@@ -16,6 +19,9 @@ use crate::evaluator::{LogDetails, Request, Upstream, UpstreamResponse};
 
 /// A longer duration is a mistake of its unit.
 const DURATION_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+pub(super) static USER_AGENT_HEADER: LazyLock<Arc<[Box<str>]>> =
+    LazyLock::new(|| ["user-agent".into()].into());
 
 /// Denials for a credential or a record, which a replay cannot check.
 const REJECTIONS: [ErrorCode; 11] = [
@@ -85,6 +91,17 @@ pub(super) struct OwnFields {
     pub(super) lent: Option<Response>,
 }
 
+/// How a format writes the bytes that would disturb its lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Escapes {
+    /// The text is already unescaped.
+    None,
+    /// `\xHH`, `\"` and `\\`.
+    Backslash,
+    /// HAProxy's `#HH`.
+    Hash,
+}
+
 /// Why a line is no request that can be replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum SkipError {
@@ -94,6 +111,15 @@ pub enum SkipError {
     /// The line starts as JSON does, but cannot be parsed.
     #[error("invalid or incomplete JSON")]
     Json,
+    /// The line is JSON, but has no request under the usual or the given names.
+    #[error("JSON without a field for the method or the path")]
+    Fields,
+    /// A proxy has passed on TCP or TLS, or has received no request.
+    #[error("a connection without an HTTP request")]
+    Connection,
+    /// The server has logged the request in another line too.
+    #[error("a server's error or debug message")]
+    Diagnostic,
     /// The line's time is missing or impossible.
     #[error("no valid time")]
     Time,
@@ -111,26 +137,59 @@ pub enum SkipError {
     Cut,
 }
 
+impl SkipError {
+    /// What to do about a log whose lines are all skipped for this reason.
+    pub(super) const fn remedy(self) -> &'static str {
+        match self {
+            Self::Format => {
+                "use the combined format, JSON, or the default format of Envoy, HAProxy's `option \
+                 httplog` or an AWS load balancer"
+            }
+            Self::Json => "have the server escape its values, as nginx does with `escape=json`",
+            Self::Fields => {
+                "name the fields, as in `--field method=NAME --field path=NAME`, or if one object \
+                 holds the list of requests, extract that with `jq`"
+            }
+            Self::Connection => "use the log of the server that reads the requests",
+            Self::Diagnostic => "turn on the server's access log",
+            Self::Time => {
+                "a time must be in RFC 3339, in the combined format, or counted from 1970; in JSON, \
+                 name its field with `--field time=NAME`"
+            }
+            Self::Path | Self::Undecided | Self::Late => "use a log with ordinary requests",
+            Self::Cut => "copy the file again",
+        }
+    }
+}
+
 impl Entry {
-    /// Sets the method and the target, which may be a URL. In it, `\xHH`, `\"` and `\\` are
-    /// unescaped if `is_escaped`.
+    /// Sets the method and the target, which may be a URL.
     pub(super) fn set_request(
         &mut self,
         method: &str,
         url: &str,
-        is_escaped: bool,
+        escapes: Escapes,
     ) -> Result<(), SkipError> {
+        let method = present(method).ok_or(SkipError::Path)?;
         self.method = Method::from_bytes(method.as_bytes()).map_err(|_| SkipError::Path)?;
         let mut target = url;
         if let Some(rest) = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")) {
-            let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+            let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+            // AWS logs a request that it could not read as `GET http://host:80- -`.
+            if normalize_host(host).is_none() {
+                return Err(SkipError::Path);
+            }
             self.host = Some(host.into());
-            target = if path.is_empty() { "/" } else { path };
+            if !path.starts_with('/') {
+                self.target = encode(&format!("/{path}"), escapes);
+                return Ok(());
+            }
+            target = path;
         }
         if !target.starts_with('/') {
             return Err(SkipError::Path);
         }
-        self.target = encode(target, is_escaped);
+        self.target = encode(target, escapes);
         Ok(())
     }
 
@@ -138,11 +197,36 @@ impl Entry {
     pub(super) fn set_request_line(
         &mut self,
         line: &str,
-        is_escaped: bool,
+        escapes: Escapes,
     ) -> Result<(), SkipError> {
+        // Envoy and AWS's Classic Load Balancer write this.
+        if line.starts_with("- - -") {
+            return Err(SkipError::Connection);
+        }
         let (method, rest) = line.split_once(' ').ok_or(SkipError::Path)?;
         let url = rest.rsplit_once(" HTTP/").map_or(rest, |(url, _)| url);
-        self.set_request(method, url, is_escaped)
+        self.set_request(method, url, escapes)
+    }
+
+    /// Sets the host from a field that is known only by its place in the line. Text that is no host
+    /// is some other field, for which the request must not be denied.
+    pub(super) fn set_host(&mut self, text: &str) {
+        if present(text).and_then(normalize_host).is_some() {
+            self.host = Some(text.into());
+        }
+    }
+
+    /// Sets the status, unless it is the 0 of a request without a response.
+    pub(super) const fn set_status(&mut self, status: u16) {
+        if status > 0 {
+            self.status = Some(status);
+        }
+    }
+
+    /// Sets the user agent of a format that has no other header.
+    pub(super) fn set_user_agent(&mut self, agent: &str) {
+        self.known_headers = Arc::clone(&USER_AGENT_HEADER);
+        self.add_header(USER_AGENT, agent);
     }
 
     /// Adds a header, unless its value is `-`.
@@ -155,15 +239,20 @@ impl Entry {
     /// Adds `X-Forwarded-For`. Its last address stands for the peer of a line without one.
     pub(super) fn add_forwarded_for(&mut self, mut list: &str) {
         if self.peer.is_none() {
-            let last;
-            (list, last) = list.rsplit_once(',').unwrap_or(("", list));
-            self.peer = tollgate_core::address::parse_address(last.trim());
+            self.peer = last_address(list);
+            list = list.rsplit_once(',').map_or("", |(others, _)| others);
         }
         self.add_header(HeaderName::from_static("x-forwarded-for"), list);
     }
 
     pub(super) fn set_duration(&mut self, seconds: f64) {
         self.duration = Duration::try_from_secs_f64(seconds).ok().filter(|it| *it <= DURATION_MAX);
+    }
+
+    /// Subtracts the duration from the time, for a format that logs the end of a request.
+    pub(super) fn move_time_to_start(&mut self) {
+        let nanos = saturating_nanos(self.duration.unwrap_or_default());
+        self.time = Wall::from_nanos(self.time.as_nanos().saturating_sub(nanos));
     }
 
     /// Whether Tollgate has allowed the request, if the line is its own.
@@ -245,22 +334,31 @@ pub(super) fn present(value: &str) -> Option<&str> {
     Some(value).filter(|value| !matches!(*value, "" | "-"))
 }
 
-/// Percent-encodes what a request's target cannot have.
-fn encode(target: &str, is_escaped: bool) -> Box<str> {
-    let is_plain = |byte: u8| byte.is_ascii_graphic() && byte != b'\\';
-    if target.bytes().all(is_plain) {
+/// The last of the addresses that commas separate.
+pub(super) fn last_address(list: &str) -> Option<IpAddr> {
+    let last = list.rsplit_once(',').map_or(list, |(_, last)| last);
+    parse_address(last.trim_ascii())
+}
+
+/// Undoes a log's escapes, and percent-encodes what a request's target cannot have.
+fn encode(target: &str, escapes: Escapes) -> Box<str> {
+    let is_allowed =
+        |byte: u8| matches!(byte, b'!' | b'#'..=b';' | b'=' | b'?'..=b'_' | b'a'..=b'~');
+    if target.bytes().all(|byte| is_allowed(byte) && byte != b'\\' && byte != b'#') {
         return target.into();
     }
-    let (mut encoded, mut rest) = (String::with_capacity(target.len()), target.as_bytes());
-    while let Some((&first, others)) = rest.split_first() {
-        let hex =
-            others.get(1..3).and_then(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok());
-        let (byte, length) = match (first, others.first(), hex) {
-            (b'\\', Some(b'x'), Some(byte)) if is_escaped => (byte, 4),
-            (b'\\', Some(&byte @ (b'"' | b'\\')), _) if is_escaped => (byte, 2),
-            _ => (first, 1),
+    let hex = |digits: &[u8]| u8::from_str_radix(str::from_utf8(digits.get(..2)?).ok()?, 16).ok();
+    let mut encoded = String::with_capacity(target.len());
+    let mut rest = target.as_bytes();
+    while let Some(&first) = rest.first() {
+        let unescaped = match (escapes, rest) {
+            (Escapes::Backslash, [b'\\', b'x', digits @ ..]) => hex(digits).map(|byte| (byte, 4)),
+            (Escapes::Backslash, [b'\\', byte @ (b'"' | b'\\'), ..]) => Some((*byte, 2)),
+            (Escapes::Hash, [b'#', digits @ ..]) => hex(digits).map(|byte| (byte, 3)),
+            _ => None,
         };
-        if byte.is_ascii_graphic() {
+        let (byte, length) = unescaped.unwrap_or((first, 1));
+        if is_allowed(byte) {
             encoded.push(byte.into());
         } else {
             // Writing to a string does not fail.

@@ -9,10 +9,10 @@ use http::{HeaderName, Method};
 use serde_json::Value;
 use tollgate_config::excerpt;
 use tollgate_core::address::parse_address;
-use tollgate_core::time::{Wall, saturating_nanos};
 
-use super::entry::{Caller, Entry, OwnFields, SkipError, present};
-use super::text::USER_AGENT_HEADER;
+use super::entry::{
+    Caller, Entry, Escapes, OwnFields, SkipError, USER_AGENT_HEADER, last_address, present,
+};
 use crate::timestamp;
 
 /// Each part of a request, and its names in the logs of nginx, Envoy, Traefik, Caddy, Kong and
@@ -77,16 +77,11 @@ pub struct FieldName {
 #[derive(Debug)]
 pub(super) struct JsonParser {
     given: Vec<FieldName>,
+    /// The given fields that no line has had so far.
+    missing: Vec<String>,
     headers: Vec<(HeaderName, String)>,
     /// The names of those headers, without and with `User-Agent`.
     known_headers: [Arc<[Box<str>]>; 2],
-}
-
-impl FieldName {
-    /// The field's name in the log.
-    pub(crate) fn field(&self) -> &str {
-        &self.field
-    }
 }
 
 impl FromStr for FieldName {
@@ -118,49 +113,68 @@ impl JsonParser {
         let names = || headers.iter().map(|(name, _)| Box::from(name.as_str()));
         let known_headers =
             [names().collect(), names().chain(USER_AGENT_HEADER.iter().cloned()).collect()];
-        Self { given: given.to_vec(), headers, known_headers }
+        let missing = given.iter().map(|name| name.field.clone()).collect();
+        Self { given: given.to_vec(), missing, headers, known_headers }
     }
 
-    /// The given fields that this line has.
-    pub(super) fn found<'a>(&'a self, line: &'a Value) -> impl Iterator<Item = usize> + 'a {
-        let all = self.given.iter().enumerate();
-        all.filter(|(_, it)| lookup(line, &it.field).is_some()).map(|(index, _)| index)
+    /// The given fields that no line has had so far.
+    pub(super) fn missing_fields(&self) -> impl Iterator<Item = &str> {
+        self.missing.iter().map(String::as_str)
     }
 
-    pub(super) fn parse(&self, line: &Value) -> Result<Entry, SkipError> {
+    pub(super) fn parse(&mut self, line: &Value) -> Result<Entry, SkipError> {
+        self.missing.retain(|field| lookup(line, field).is_none());
         if ["request_id", "tries", "bytes_out"].iter().all(|name| line.get(name).is_some()) {
             return own(line);
         }
+        // Caddy repeats a request in its lines about errors and upstreams.
+        if let Some(logger) = line.get("logger").and_then(Value::as_str)
+            && (logger.starts_with("http.log.error") || logger.starts_with("http.handlers."))
+        {
+            return Err(SkipError::Diagnostic);
+        }
+        self.parse_by_names(line)
+    }
+
+    fn parse_by_names(&self, line: &Value) -> Result<Entry, SkipError> {
         let text =
             |part| self.find(line, part).map(|(_, text)| text).filter(|it| present(it).is_some());
         let mut entry = Entry { format: "json", has_query: true, ..Entry::default() };
         match (text("request"), text("method").zip(self.find(line, "path"))) {
-            (Some(request), None) => entry.set_request_line(&request, false)?,
+            (Some(request), None) => entry.set_request_line(&request, Escapes::None)?,
             // nginx's `uri` has no query, but its `request` has.
-            (Some(request), Some((_, ("uri", _)))) => entry.set_request_line(&request, false)?,
+            (Some(request), Some((_, ("uri", _)))) => {
+                entry.set_request_line(&request, Escapes::None)?
+            }
             (_, Some((method, (name, mut path)))) => {
                 entry.has_query = name != "uri" || self.find(line, "query").is_some();
                 if let Some(query) = text("query").filter(|_| !path.contains('?')) {
                     path.to_mut().extend(["?", query.trim_start_matches('?')]);
                 }
-                entry.set_request(&method, &path, false)?;
+                entry.set_request(&method, &path, Escapes::None)?;
             }
-            (None, None) => return Err(SkipError::Path),
+            // nginx leaves the fields empty for a request that it could not read.
+            (None, None) if self.has_request_fields(line) => return Err(SkipError::Path),
+            (None, None) => return Err(SkipError::Fields),
         }
         let (time_field, time) = self.find(line, "time").ok_or(SkipError::Time)?;
         entry.time = timestamp::parse(&time).ok_or(SkipError::Time)?;
         if let Some(seconds) = self.seconds(line, time_field) {
             entry.set_duration(seconds);
         }
-        if let Some(duration) = entry.duration.filter(|_| END_TIMES.contains(&time_field)) {
-            entry.time =
-                Wall::from_nanos(entry.time.as_nanos().saturating_sub(saturating_nanos(duration)));
+        if END_TIMES.contains(&time_field) {
+            entry.move_time_to_start();
         }
         entry.host = text("host").map(Box::from).or(entry.host);
-        entry.status = text("status").and_then(|it| it.parse().ok()).filter(|it| *it > 0);
-        entry.peer = text("ip").and_then(|it| parse_address(&it));
-        if let Some(list) = text("forwarded_for") {
-            entry.add_forwarded_for(&list);
+        entry.set_status(text("status").and_then(|it| it.parse().ok()).unwrap_or_default());
+        // The address can be a list too: Traefik's `ClientHost` is the whole `X-Forwarded-For`.
+        let addresses = text("ip").unwrap_or_default();
+        match text("forwarded_for") {
+            Some(list) => {
+                entry.peer = last_address(&addresses);
+                entry.add_forwarded_for(&list);
+            }
+            None => entry.add_forwarded_for(&addresses),
         }
         let agent = self.find(line, "user_agent");
         entry.known_headers = Arc::clone(&self.known_headers[usize::from(agent.is_some())]);
@@ -174,6 +188,11 @@ impl JsonParser {
         let has_caller = is_named || user.is_some() || client.is_some() || key.is_some();
         entry.caller = has_caller.then(|| Box::new(Caller { user, client, key, tier }));
         Ok(entry)
+    }
+
+    fn has_request_fields(&self, line: &Value) -> bool {
+        let has = |part| self.find(line, part).is_some();
+        has("request") || has("method") && has("path")
     }
 
     /// The name and the text of a part's field.
@@ -199,13 +218,24 @@ impl JsonParser {
     }
 }
 
-/// The text of a member, or of a nested one whose names are joined with dots. Of a list, such as
-/// Caddy's headers, the first element counts.
+/// The text of a member, or of a nested one whose names are joined with dots. The values of a
+/// list, such as Caddy has for a repeated header, are joined with commas.
 fn lookup<'a>(line: &'a Value, name: &str) -> Option<Cow<'a, str>> {
     let nested =
         || name.contains('.').then(|| name.split('.').try_fold(line, |it, name| it.get(name)))?;
     let value = line.get(name).or_else(nested)?;
-    match value.get(0).unwrap_or(value) {
+    match value.as_array().map(Vec::as_slice) {
+        None => scalar(value),
+        Some([only]) => scalar(only),
+        Some(values) => {
+            let texts: Vec<_> = values.iter().filter_map(scalar).collect();
+            if texts.is_empty() { None } else { Some(texts.join(", ").into()) }
+        }
+    }
+}
+
+fn scalar(value: &Value) -> Option<Cow<'_, str>> {
+    match value {
         Value::String(text) => Some(text.into()),
         Value::Number(number) => Some(number.to_string().into()),
         _ => None,
@@ -225,15 +255,14 @@ fn own(line: &Value) -> Result<Entry, SkipError> {
         host: boxed("host").filter(|host| !host.is_empty()),
         peer: text("client").and_then(parse_address),
         status: line["status"].as_u64().and_then(|status| status.try_into().ok()),
-        known_headers: Arc::clone(&USER_AGENT_HEADER),
         ..Entry::default()
     };
     entry.set_request(
         text("method").unwrap_or_default(),
         text("path").unwrap_or_default(),
-        false,
+        Escapes::None,
     )?;
-    entry.add_header(USER_AGENT, text("user_agent").unwrap_or_default());
+    entry.set_user_agent(text("user_agent").unwrap_or_default());
     if let Some(total) = millis("total_ms") {
         let waited: f64 = ["queued_ms", "slot_wait_ms"].into_iter().filter_map(millis).sum();
         entry.set_duration((total - waited).max(0.0) / 1e3);

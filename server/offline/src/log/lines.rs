@@ -1,6 +1,5 @@
 //! Splits a plain or compressed stream into lines of bounded length.
 
-use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use flate2::bufread::MultiGzDecoder;
@@ -9,6 +8,8 @@ use flate2::bufread::MultiGzDecoder;
 pub(super) const LINE_BYTES_MAX: usize = 1 << 20;
 
 const BUFFER_BYTES: usize = 64 << 10;
+
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 const GZIP: &[u8] = b"\x1f\x8b";
 
@@ -29,18 +30,27 @@ pub(super) enum ReadError {
     Io(#[from] io::Error),
     #[error("the log {0}")]
     Unreadable(&'static str),
-    #[error("the line is longer than {} MiB, so this is no access log; remove the line", LINE_BYTES_MAX >> 20)]
+    #[error(
+        "the line or JSON object is longer than {} MiB, so it is no request; remove it, or if it \
+         holds the list of requests, extract that with `jq`",
+        LINE_BYTES_MAX >> 20
+    )]
     TooLong,
     #[error("the compressed data is cut off or damaged")]
     Cut,
 }
 
-/// The lines of one stream, which may end with LF, CRLF or CR.
+/// The lines of one stream, which may end with LF, CRLF or CR. A line that is too long comes in
+/// parts, because it may be an array of JSON.
 pub(super) struct Lines {
     reader: Box<dyn BufRead>,
     is_compressed: bool,
     line: Vec<u8>,
+    /// Where its text starts.
+    start: usize,
     is_after_cr: bool,
+    /// Whether the line goes on in the next part.
+    pub(super) is_unfinished: bool,
     /// The number of the line that was read last, or has failed.
     pub(super) number: u64,
 }
@@ -59,13 +69,34 @@ impl Lines {
             true => Box::new(BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(plain))),
             false => Box::new(plain),
         };
-        Ok(Self { reader, is_compressed, line: Vec::new(), is_after_cr: false, number: 0 })
+        Ok(Self {
+            reader,
+            is_compressed,
+            line: Vec::new(),
+            start: 0,
+            is_after_cr: false,
+            is_unfinished: false,
+            number: 0,
+        })
     }
 
-    /// The next line without white space around it. Bytes that are not UTF-8 become U+FFFD.
-    pub(super) fn next(&mut self) -> Result<Option<Cow<'_, str>>, ReadError> {
+    /// The current line, or its current part.
+    pub(super) fn text(&self) -> &[u8] {
+        &self.line[self.start..]
+    }
+
+    /// Whether that text is too long for one request.
+    pub(super) const fn is_too_long(&self) -> bool {
+        self.line.len() > LINE_BYTES_MAX
+    }
+
+    /// Reads the next line or part, and returns whether there is one.
+    pub(super) fn advance(&mut self) -> Result<bool, ReadError> {
         self.line.clear();
-        self.number += 1;
+        self.start = 0;
+        if !std::mem::take(&mut self.is_unfinished) {
+            self.number += 1;
+        }
         loop {
             let buffer = match self.reader.fill_buf() {
                 Ok(buffer) => buffer,
@@ -84,19 +115,22 @@ impl Lines {
             self.line.extend_from_slice(&buffer[..length]);
             self.is_after_cr = buffer.get(length) == Some(&b'\r');
             self.reader.consume(length + usize::from(end.is_some()));
-            if self.line.len() > LINE_BYTES_MAX {
-                return Err(ReadError::TooLong);
-            }
             if is_over && self.line.is_empty() {
-                return Ok(None);
+                return Ok(false);
             }
             if is_over || end.is_some() {
                 break;
             }
+            if self.is_too_long() {
+                self.is_unfinished = true;
+                break;
+            }
         }
         // Joined files have a byte-order mark each, and `copytruncate` leaves zeros.
-        let line = self.line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.line);
-        let line = line[line.iter().take_while(|byte| **byte == 0).count()..].trim_ascii();
-        Ok(Some(str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed)))
+        if self.line.starts_with(BYTE_ORDER_MARK) {
+            self.start = BYTE_ORDER_MARK.len();
+        }
+        self.start += self.text().iter().take_while(|byte| **byte == 0).count();
+        Ok(true)
     }
 }

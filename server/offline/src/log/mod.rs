@@ -6,22 +6,24 @@
 mod entry;
 mod json;
 mod lines;
+mod records;
 mod responses;
 #[cfg(test)]
 mod tests;
 mod text;
+mod wrappers;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io::Read;
 
-use serde_json::Value;
 use tollgate_core::time::Wall;
 
 pub use self::entry::{Entry, SkipError};
 pub use self::json::FieldName;
 use self::json::JsonParser;
-use self::lines::{Lines, ReadError};
+use self::lines::ReadError;
+use self::records::Records;
 pub(crate) use self::responses::LastResponses;
 
 /// Lines within which a late one finds its place.
@@ -55,12 +57,14 @@ pub struct LogError {
 pub struct LinePosition {
     log: usize,
     line: u64,
+    /// Tells apart the objects of an array that share a line.
+    record: u64,
 }
 
 /// Statistics of the lines read so far.
 #[derive(Debug, Default)]
 pub struct LogStats {
-    /// The lines that are not empty.
+    /// The lines that are not empty. In an array, each object counts as one.
     pub lines: u64,
     /// The requests by their format.
     pub formats: BTreeMap<&'static str, u64>,
@@ -68,8 +72,6 @@ pub struct LogStats {
     pub unordered: u64,
     /// The number of skipped lines, and the first of them.
     pub skipped: BTreeMap<SkipError, (u64, LinePosition)>,
-    /// Whether any line had each of the given fields.
-    pub(crate) found_fields: Vec<bool>,
 }
 
 /// The requests of several logs.
@@ -89,7 +91,7 @@ pub struct LogReader {
 
 struct Log {
     name: String,
-    lines: Lines,
+    records: Records,
     /// The time of its latest request.
     last: Option<Wall>,
 }
@@ -106,8 +108,8 @@ impl LogReader {
     /// # Errors
     /// One of them cannot be read.
     pub fn new(sources: Vec<Source>, fields: &[FieldName]) -> Result<Self, LogError> {
-        let open = |Source { name, stream }| match Lines::new(stream) {
-            Ok(lines) => Ok(Log { name, lines, last: None }),
+        let open = |Source { name, stream }| match Records::new(stream) {
+            Ok(records) => Ok(Log { name, records, last: None }),
             Err(error) => Err(LogError { place: name, message: error.to_string() }),
         };
         let logs = sources.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
@@ -119,7 +121,7 @@ impl LogReader {
             stragglers: BTreeMap::new(),
             buffered_bytes: 0,
             now: Wall::default(),
-            stats: LogStats { found_fields: vec![false; fields.len()], ..LogStats::default() },
+            stats: LogStats::default(),
         })
     }
 
@@ -151,6 +153,23 @@ impl LogReader {
         &self.stats
     }
 
+    /// The given fields that no line has had so far.
+    pub(crate) fn missing_fields(&self) -> impl Iterator<Item = &str> {
+        self.json.missing_fields()
+    }
+
+    /// Why the lines so far have given no request, and what to do about it.
+    pub(crate) fn explain_no_requests(&self) -> String {
+        match self.stats.skipped.iter().max_by_key(|(_, (lines, _))| *lines) {
+            Some((reason, (_, first))) => format!(
+                "no line is a request that can be replayed; {}: {reason}; {}",
+                self.describe(*first),
+                reason.remedy()
+            ),
+            None => "the log is empty".to_owned(),
+        }
+    }
+
     /// `FILE:LINE`.
     pub fn describe(&self, position: LinePosition) -> String {
         format!("{}:{}", self.logs[position.log].name, position.line)
@@ -160,14 +179,17 @@ impl LogReader {
     fn read_request(&mut self, index: usize) -> Result<(), LogError> {
         loop {
             let log = &mut self.logs[index];
-            let parsed = match log.lines.next() {
+            let parsed = match log.records.next() {
                 Ok(None) => return Ok(()),
-                Ok(Some(line)) if line.is_empty() => Ok(None),
-                Ok(Some(line)) => Ok(Some((parse(&line, &self.json, &mut self.stats), line.len()))),
+                Ok(Some(record)) if record.is_empty() => Ok(None),
+                Ok(Some(record)) => {
+                    Ok(Some((wrappers::parse(&record, &mut self.json), record.len())))
+                }
                 Err(error) => Err(error),
             };
-            let position = LinePosition { log: index, line: log.lines.number };
-            let is_hopeless = log.last.is_none() && position.line >= UNUSABLE_LINES_MAX;
+            let position =
+                LinePosition { log: index, line: log.records.line, record: log.records.count };
+            let is_hopeless = log.last.is_none() && position.record >= UNUSABLE_LINES_MAX;
             match parsed {
                 Ok(Some((Ok(entry), bytes))) => {
                     self.accept(Buffered { entry, position, bytes });
@@ -187,7 +209,7 @@ impl LogReader {
                 }
             }
             if is_hopeless {
-                let message = "no line up to here is a request in a known format".to_owned();
+                let message = format!("up to here, {}", self.explain_no_requests());
                 return Err(LogError { place: self.describe(position), message });
             }
         }
@@ -220,18 +242,4 @@ impl LogReader {
         self.stats.lines += 1;
         self.stats.skipped.entry(reason).or_insert((0, position)).0 += 1;
     }
-}
-
-/// Each line is recognized by itself, so a file may mix formats.
-fn parse(line: &str, json: &JsonParser, stats: &mut LogStats) -> Result<Entry, SkipError> {
-    if !line.starts_with('{') {
-        return text::parse(line);
-    }
-    let value: Value = serde_json::from_str(line).map_err(|_| SkipError::Json)?;
-    // Docker's log files wrap each line.
-    if let (Some(inner), Some(_)) = (value["log"].as_str(), value.get("stream")) {
-        return parse(inner.trim_ascii(), json, stats);
-    }
-    json.found(&value).for_each(|index| stats.found_fields[index] = true);
-    json.parse(&value)
 }

@@ -58,6 +58,9 @@ pub enum ReplayError {
     /// A log cannot be read.
     #[error(transparent)]
     Log(#[from] LogError),
+    /// The logs have no request.
+    #[error("{0}")]
+    NoRequests(String),
     /// The configuration refuses a client's record.
     #[error("{0}")]
     Client(String),
@@ -109,10 +112,8 @@ impl Replay {
                 counted(lines, "request")
             ));
         }
-        for (name, _) in
-            self.fields.iter().zip(&stats.found_fields).filter(|(_, is_found)| !**is_found)
-        {
-            report.warnings.push(format!("no line is JSON with the field `{}`", name.field()));
+        for field in reader.missing_fields() {
+            report.warnings.push(format!("no line is JSON with the field `{field}`"));
         }
         Ok(report)
     }
@@ -124,7 +125,7 @@ impl Replay {
     ) -> Result<Report, ReplayError> {
         let mut next = reader.next_entry()?;
         let Some(first) = next.as_ref().map(|(entry, _)| entry.time) else {
-            return Ok(Report::default());
+            return Err(ReplayError::NoRequests(reader.explain_no_requests()));
         };
         let (mut run, mut id, mut last) = (self.start(first).await?, 0, first);
         while let Some((mut entry, position)) = next {
