@@ -39,8 +39,10 @@ pub struct AuthRequest<'a> {
     pub target: &'a str,
     /// The request's headers.
     pub headers: Headers<'a>,
-    /// The peer address of the proxy's connection.
+    /// The client's address.
     pub source: Option<IpAddr>,
+    /// The peer of the proxy's connection, if that is a trusted proxy which has named `source`.
+    pub trusted_peer: Option<IpAddr>,
     /// The client certificate's identity, verified by the proxy: a URI, a DNS name or a subject.
     pub principal: Option<&'a str>,
     /// The certificate of the client's connection, in a form that

@@ -33,7 +33,9 @@ impl TrustedProxy {
     pub fn is_sender(&self, request: &AuthRequest<'_>) -> bool {
         match self {
             Self::Network(network) => {
-                request.source.is_some_and(|source| network_contains(network, source))
+                // The sender is the connection's peer, or stands in front of the trusted proxies.
+                let mut senders = [request.trusted_peer, request.source].into_iter().flatten();
+                senders.any(|sender| network_contains(network, sender))
             }
             Self::Principal(name) => {
                 // Without a principal, nobody has verified the certificate.
@@ -83,6 +85,7 @@ mod tests {
             target: "/",
             headers: crate::Headers::default(),
             source: source.parse().ok(),
+            trusted_peer: None,
             principal,
             certificate: None,
             context: Vec::new(),

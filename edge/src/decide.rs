@@ -68,6 +68,8 @@ pub struct DecisionRequest<'a> {
     pub headers: &'a HeaderMap,
     /// The client address, resolved through trusted proxies.
     pub client: Option<IpAddr>,
+    /// The connection's peer, if it is a trusted proxy.
+    pub trusted_peer: Option<IpAddr>,
     /// The identity in the client's certificate.
     pub principal: Option<&'a str>,
     /// The SHA-256 fingerprint of that certificate, in hexadecimal.

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use http::HeaderName;
 use ipnet::IpNet;
 
-/// Proxies in front of the edge that are trusted to report the client address.
+/// Proxies in front of the edge, or of another proxy, that are trusted to report the client address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrustedProxies {
     /// The proxies' networks.

@@ -20,6 +20,7 @@ use crate::finalize::{finalize, finalize_error, finalize_response};
 use crate::grpc::is_grpc;
 use crate::headers::{add_absent, cdn_loop, rate_limit};
 use crate::preflight;
+use crate::proxies::ClientSource;
 use crate::request_context::NO_ROUTE;
 use crate::request_trace::RequestTrace;
 use crate::response::ResponseBody;
@@ -196,6 +197,10 @@ impl<D: Decide> Edge<D> {
             path: ctx.path,
             headers,
             client: ctx.client,
+            trusted_peer: match ctx.source {
+                ClientSource::Connection => None,
+                _ => ctx.downstream.peer,
+            },
             principal: ctx.downstream.principal.as_deref(),
             certificate: match ctx.route.needs_certificate {
                 true => ctx.downstream.whole_certificate.as_deref(),

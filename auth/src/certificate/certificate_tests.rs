@@ -27,6 +27,7 @@ pub(super) fn request<'a>(
         target: "/",
         headers: Headers::by_line(lines),
         source: None,
+        trusted_peer: None,
         principal,
         certificate: None,
         context: Vec::new(),

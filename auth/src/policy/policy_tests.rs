@@ -26,6 +26,7 @@ pub(super) fn request() -> AuthRequest<'static> {
             ("x-bytes", b"a\xff"),
         ]),
         source: Some(IpAddr::from([10, 0, 0, 7])),
+        trusted_peer: None,
         principal: None,
         certificate: None,
         context: vec![("env", "prod")],

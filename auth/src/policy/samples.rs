@@ -144,6 +144,7 @@ impl<'p> SampleRequests<'p> {
             target: "/a",
             headers: Headers::default(),
             source: Some(Ipv4Addr::LOCALHOST.into()),
+            trusted_peer: None,
             principal: None,
             certificate: None,
             context: Vec::new(),

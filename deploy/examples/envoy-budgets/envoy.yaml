@@ -25,7 +25,7 @@ static_resources:
               routes:
               - match: {prefix: /}
                 # Envoy cannot renew a hold, so `hold_for` of Tollgate's route must exceed this.
-                route: {cluster: llm, timeout: 300s}
+                route: {cluster: llm, timeout: 300s, idle_timeout: 300s}
                 typed_per_filter_config:
                   envoy.filters.http.ext_authz:
                     "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute
@@ -97,6 +97,7 @@ static_resources:
                 initial_metadata:
                 - {key: authorization, value: "Bearer PROXY_TOKEN"}
                 - {key: tollgate-bill, value: "%FILTER_STATE(tollgate.bill:PLAIN)%"}
+                - {key: tollgate-client-address, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}
           - name: envoy.filters.http.ratelimit
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit

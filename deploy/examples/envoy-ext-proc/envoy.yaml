@@ -22,7 +22,8 @@ static_resources:
             - name: all
               domains: ["*"]
               routes:
-              - {match: {prefix: /}, route: {cluster: api, timeout: 600s}}
+              # Without `idle_timeout`, Envoy ends an answer that is silent for five minutes.
+              - {match: {prefix: /}, route: {cluster: api, timeout: 600s, idle_timeout: 600s}}
           http_filters:
           # These two filters report why a request ended before its decision or output, which ext_proc
           # does not show. They make no call for other requests.

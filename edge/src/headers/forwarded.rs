@@ -108,8 +108,20 @@ impl TrustedProxies {
         self.resolve_client(peer, &mut headers.clone()).0
     }
 
+    /// The client that these lines of `X-Forwarded-For` name behind a trusted `peer`.
+    pub fn forwarded_client<'h>(
+        &self,
+        peer: IpAddr,
+        lines: impl Iterator<Item = &'h [u8]>,
+    ) -> IpAddr {
+        let lines: Vec<_> = lines.map(String::from_utf8_lossy).collect();
+        let hops = lines.iter().rev().flat_map(|line| line.rsplit(','));
+        let hops = hops.map(|hop| Some((Some(parse_address(hop.trim())?), ())));
+        self.first_untrusted(peer, hops).0
+    }
+
     /// Whether this is one of them.
-    pub(crate) fn contains(&self, address: IpAddr) -> bool {
+    pub fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         self.trusted.iter().any(|network| network.contains(&address))
     }
@@ -140,12 +152,11 @@ impl TrustedProxies {
             ClientFrom::Any | ClientFrom::Forwarded => FORWARDED,
             ClientFrom::XForwardedFor => FOR,
         };
-        let lines: Vec<_> = lossy_lines(headers, &name).collect();
         if name == FOR {
-            let hops = lines.iter().rev().flat_map(|line| line.rsplit(','));
-            let hops = hops.map(|hop| Some((Some(parse_address(hop.trim())?), ())));
-            return (self.first_untrusted(peer, hops).0, ClientSource::XForwardedFor);
+            let lines = headers.get_all(FOR).into_iter().map(HeaderValue::as_bytes);
+            return (self.forwarded_client(peer, lines), ClientSource::XForwardedFor);
         }
+        let lines: Vec<_> = lossy_lines(headers, &name).collect();
         let hops = lines.iter().rev().flat_map(|line| elements(line));
         let hops = hops.map(|element| element.map(|one| (one.client, one)));
         let (client, element) = self.first_untrusted(peer, hops);

@@ -15,7 +15,7 @@ use tollgate_auth::{
 };
 use tollgate_core::path::PathOptions;
 use tollgate_core::route::Match;
-use tollgate_edge::RouteTable;
+use tollgate_edge::{RouteTable, TrustedProxies};
 
 use super::Rollout;
 use crate::IssueSettings;
@@ -33,8 +33,10 @@ pub struct Authorization {
     pub table: Arc<RouteTable>,
     /// Identifies the routes to other processes.
     pub version: Arc<crate::RoutesVersion>,
+    /// The trusted proxies in front of the proxies that ask for decisions.
+    pub trusted_proxies: TrustedProxies,
     /// The networks of all proxies that are trusted to name their clients.
-    pub trusted_proxies: Vec<IpNet>,
+    pub all_proxies: Vec<IpNet>,
     /// Forms of paths that pass.
     pub tolerated: PathOptions,
     /// Whether an expression reads `identity.labels`.

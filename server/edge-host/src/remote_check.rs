@@ -16,7 +16,7 @@ use tollgate_nodes::{
 use tollgate_proto::authorization::{CheckRequestView, CheckResponse, EncodedCheck, ValueKind};
 use tollgate_service::authorize::{
     BILL_KEY, DECISION_KEY, EDGE_KEY, IDENTITY_KEY, RECEIPT_METADATA, ROUTE_DIGEST_KEY,
-    ROUTE_HASH_KEY, ROUTES_VERSION_KEY, SLOT_WAIT_KEY, WITHDRAWALS,
+    ROUTE_HASH_KEY, ROUTES_VERSION_KEY, SLOT_WAIT_KEY, TRUSTED_PEER_KEY, WITHDRAWALS,
 };
 use tollgate_service::decide::{Decider, Receipt};
 use tollgate_service::holds::{Hold, Holder};
@@ -160,6 +160,10 @@ pub(super) fn check_request(
     // `RemoteCheck::run` names the hold.
     let admission = admission.iter().filter(|(key, _)| *key != REPORTS_END_KEY);
     context.extend(admission.map(|(key, value)| (*key, &**value)));
+    let trusted_peer = request.trusted_peer.map(|peer| peer.to_string());
+    if let Some(peer) = &trusted_peer {
+        context.push((TRUSTED_PEER_KEY, peer));
+    }
     EncodedCheck::new(&CheckRequestView {
         method: request.method,
         scheme: request.scheme,

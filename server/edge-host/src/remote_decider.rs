@@ -287,6 +287,7 @@ mod tests {
             path: &normalize("/", PathOptions::default()).unwrap(),
             headers: &headers,
             client: None,
+            trusted_peer: None,
             principal: None,
             certificate: None,
             trace: None,

@@ -133,6 +133,34 @@ async fn upstreams_get_the_accepted_certificate() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The load balancer that ends TLS names its client's address too, and is still the sender.
+#[tokio::test]
+async fn trusted_proxy_sends_the_certificate() -> anyhow::Result<()> {
+    let sections = "providers:
+  proxied: {certificate: {trust: [web.test], from: xfcc, proxies: [127.0.0.2]}}
+routes: [{id: api, auth: proxied, direct_response: {body: ok}}]
+upstreams:
+  unused: {endpoints: ['127.0.0.1:1']}
+";
+    let trusting = "trusted_proxies: [127.0.0.0/8], client_address_from: x_forwarded_for";
+    let node = Tollgate::builder().edge(trusting).sections(sections).start().await?;
+    let dir = config_dir_with(node.decide_addr(), sections)?;
+    let file = dir.path().join("edge.yaml");
+    let keys = format!("{trusting}, decision_service");
+    fs::write(&file, fs::read_to_string(&file)?.replace("decision_service", &keys))?;
+    let standalone = StandaloneEdge::start(&dir, &[]).await?;
+    let headers = [("x-forwarded-for", "203.0.113.1"), ("x-forwarded-client-cert", "DNS=web.test")];
+    for edge in [node.edge_addr()?, standalone.address] {
+        for (sender, status) in [([127, 0, 0, 2], 200), ([127, 0, 0, 3], 401)] {
+            let stream = http::connect_from(sender.into(), edge).await?;
+            let response =
+                http::send_over(stream, edge, Method::GET, "/", &headers, Bytes::new()).await?;
+            ensure!(response.status == status, "{sender:?}: {response:?}");
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn edges_find_the_trusted_name() -> anyhow::Result<()> {
     let ca = TestCa::new()?;

@@ -35,4 +35,5 @@ mod route_limits;
 pub(crate) mod session_service;
 mod spellings;
 pub(crate) mod stream_fixture;
+mod surroundings;
 mod token_binding;

@@ -1,6 +1,7 @@
 //! The proxy configurations from docs/guides/envoy.md and docs/guides/other-proxies.md, adapted to
 //! local addresses and to a provider that reads `X-Auth-Token`.
 
+use std::env;
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, ensure};
@@ -51,7 +52,7 @@ pub(crate) fn nginx(dir: &TempDir, at: ProxyAddresses) -> anyhow::Result<Vec<Str
         ("X-Api-Key \"\";", "X-Api-Key \"\"; proxy_set_header X-Auth-Token \"\";"),
     ];
     let (locations, cookies) =
-        (doc_example("auth_request", &changes)?, doc_example("map $http_cookie", &[])?);
+        (doc_example("auth_request /_tollgate", &changes)?, doc_example("map $http_cookie", &[])?);
     let text = format!(
         "{NGINX_IN_FOREGROUND} pid nginx.pid; error_log stderr;
 events {{}}
@@ -146,8 +147,14 @@ pub(crate) fn envoy(
     // On a busy machine an answer may take longer.
     let timeout = ("timeout: 1s", "timeout: 10s");
     let filters = if is_http {
-        let changes =
-            [timeout, ("http_filters:\n", ""), ("auth[^a-z0-9].*", "auth[^a-z0-9]anything")];
+        let mut changes = vec![
+            timeout,
+            ("use_remote_address: true\nhttp_filters:\n", ""),
+            ("auth[^a-z0-9].*", "auth[^a-z0-9]anything"),
+        ];
+        if env::var_os("TOLLGATE_ENVOY") == env::var_os("TOLLGATE_OLDER_ENVOY") {
+            changes.push(("path_override", "path_prefix"));
+        }
         doc_example("http_service:", &changes)?
     } else {
         doc_example("grpc_service:", &[timeout])?

@@ -121,7 +121,7 @@ pub(super) fn refuse_proxies(
     authorization: &Authorization,
 ) -> ApiResult<BlockTarget> {
     let BlockTarget::Network(network) = &target else { return Ok(target) };
-    let mut proxies = authorization.trusted_proxies.iter();
+    let mut proxies = authorization.all_proxies.iter();
     match proxies.find(|proxy| network.contains(*proxy) || proxy.contains(network)) {
         None => Ok(target),
         Some(proxy) => Err(ApiError::conflict(format!(

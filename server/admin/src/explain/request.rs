@@ -45,6 +45,7 @@ pub(crate) async fn explain(decider: &Decider, input: ExplainInput) -> ApiResult
         target: &target,
         headers: Headers::by_line(lines),
         source: source.transpose()?,
+        trusted_peer: None,
         principal: input.principal.as_deref().or(principal.as_deref()),
         certificate: input.certificate.as_deref(),
         context: input.route.iter().map(|route| (ROUTE_KEY, route.as_str())).collect(),

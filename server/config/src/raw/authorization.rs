@@ -93,6 +93,15 @@ section! {
         /// Client addresses and networks that no limit of a route or of this section counts. Blocks
         /// still apply. Default: none. Range: at most {ALLOW_FROM_MAX} entries.
         pub(crate) exempt: Vec<String>,
+        /// Addresses and networks of load balancers in front of Envoy or a forward-auth proxy. Each
+        /// must append its client's address to `X-Forwarded-For`. Default: none.
+        ///
+        /// If the address that the proxy reports is in this list, the client's address is the
+        /// rightmost one in `X-Forwarded-For` that is not. You need the list only for load
+        /// balancers that the proxy's recipe does not look behind: see
+        /// `docs/concepts/routes.md#the-clients-address`. The edge has its own list,
+        /// `listeners.edge.trusted_proxies`.
+        pub(crate) trusted_proxies: Vec<String>,
         /// Creation, storage and brute-force protection of API keys.
         pub(crate) api_keys: RawApiKeys,
         /// Time without contact to the cluster after which a node rejects requests on routes, and
@@ -269,8 +278,8 @@ pub(crate) struct RawRevocation {
 #[cfg_attr(test, derive(serde::Serialize, schemars::JsonSchema), schemars(inline))]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawForwardAuth {
-    /// Addresses and networks of proxies that may call `/auth/forward`, `/auth/nginx` and
-    /// `/auth/envoy`. An empty list allows none. Default: none.
+    /// Addresses and networks of proxies that may call `/auth/forward`, `/auth/nginx`,
+    /// `/auth/traefik` and `/auth/envoy`. An empty list allows none. Default: none.
     ///
     /// List only your own proxies: Tollgate trusts their description of the request.
     pub(crate) proxies: Vec<String>,

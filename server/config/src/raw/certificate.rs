@@ -28,6 +28,9 @@ pub(crate) struct RawCertificate {
     /// This key is needed with `from: xfcc` and `from: client_cert`, and is an error otherwise. The
     /// proxy must write the header itself. In Envoy, set `forward_client_cert_details` to
     /// `SANITIZE_SET`, or to `APPEND_FORWARD` behind another trusted proxy.
+    ///
+    /// With ext_proc and forward auth, Tollgate sees only the address that the asking proxy takes
+    /// for its client's. If that proxy looks behind the sender, no network in this list matches.
     #[serde(default)]
     pub(crate) proxies: Vec<String>,
     /// Part of the certificate's name that becomes the user ID. Default: `full`.

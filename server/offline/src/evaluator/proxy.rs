@@ -80,8 +80,13 @@ impl Judge {
 
     /// The client's address, behind the file's trusted proxies.
     pub(crate) fn client(&self, request: &Request) -> Option<IpAddr> {
-        let proxies = &self.active.authorization.table.proxies;
-        Some(proxies.client_behind(request.peer?, &request.headers))
+        let authorization = &self.active.authorization;
+        let peer = request.peer?;
+        let mut proxies = &authorization.table.proxies;
+        if !proxies.contains(peer) {
+            proxies = &authorization.trusted_proxies;
+        }
+        Some(proxies.client_behind(peer, &request.headers))
     }
 
     fn normalize<'r>(

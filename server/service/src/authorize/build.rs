@@ -61,6 +61,7 @@ pub fn authorization(
         edge_rules: EdgeRules::by_route(&table),
         table,
         version: Arc::clone(&config.version),
+        all_proxies: config.all_proxies.clone(),
         trusted_proxies: config.trusted_proxies.clone(),
         blocks: Arc::clone(sources.registry.blocks()),
         clients: Some(Arc::clone(&sources.registry)),

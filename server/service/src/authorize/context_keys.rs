@@ -57,3 +57,6 @@ pub const PROOF_METADATA: &str = "proof";
 
 /// The key in `dynamic_metadata` for the receipt of a request's billed hits.
 pub const RECEIPT_METADATA: &str = "receipt";
+
+/// The context key in which a standalone edge names the trusted proxy that sent it a request.
+pub const TRUSTED_PEER_KEY: &str = "tollgate.trusted_peer";

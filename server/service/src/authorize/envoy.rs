@@ -49,6 +49,7 @@ pub(crate) fn parse_request(message: CheckRequestView<'_>) -> Result<AuthRequest
         // Some headers come merged in either form.
         headers: Headers::merged(message.headers),
         source: parse_address(message.source_address),
+        trusted_peer: None,
         principal: Some(message.principal).filter(|name| !name.is_empty()),
         certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context: message.context,

@@ -36,7 +36,9 @@ impl AuthzService {
         let (response, delay) = {
             let active = self.decider.active();
             let reading;
-            let (mut request, mut content_type) = (sent, None);
+            let mut request = sent;
+            let mut content_type = None;
+            active.authorization.find_envoy_client(&mut request, call.client);
             if let Some(reader) = find_reader(&active.authorization, &mut request, body) {
                 let read =
                     self.read_body(&active, reader, &request, body, call.clone(), &mut encode);

@@ -3,26 +3,26 @@
 //!
 //! | path | caller | source of the original request |
 //! |---|---|---|
+//! | `/auth/envoy` | Envoy, with `path_override` | `X-Forwarded-Uri`, the method, the host |
 //! | `/auth/envoy/…` | Envoy, with `path_prefix: /auth/envoy` | the rest of the path, the method, the host |
-//! | `/auth/forward` | Traefik, Caddy | `X-Forwarded-Method`, `-Proto`, `-Host`, `-Uri`, `-For` |
+//! | `/auth/forward` | Caddy, HAProxy | `X-Forwarded-Method`, `-Proto`, `-Host`, `-Uri`, `-For` |
+//! | `/auth/traefik` | Traefik, with `trustForwardHeader` | the same, without a load balancer that Traefik trusts |
 //! | `/auth/nginx` | nginx, which sets those headers and takes only 200, 401 and 403 | the same |
 //!
 //! The caller describes the request, so only declared proxies are served.
-
-use std::net::IpAddr;
 
 use http::header::{CONTENT_TYPE, COOKIE, LOCATION, SET_COOKIE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, Authorized, CustomResponse, Denial, Headers};
-use tollgate_core::address::parse_address;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::path::PathError;
 use tollgate_core::request_body::FORM_METHODS_KEY;
 use tollgate_edge::{EdgeRules, FormattedDenial};
 
 use super::AuthzResult;
+use super::client_address::{FORWARDED_FOR, last_forwarded};
 use super::other_proxies::rules_for;
 use crate::respond::{self, FullResponse};
 
@@ -44,11 +44,14 @@ const DECISION: HeaderName = HeaderName::from_static("x-tollgate-decision");
 /// The forward-auth convention that a proxy uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProxyKind {
-    /// The request itself, below a prefix.
+    /// The request itself, with its target below a prefix or in a header.
     Envoy,
     /// Headers describe the request.
     Forward,
-    /// The same, and only three statuses.
+    /// The same, from a proxy that keeps the forwarded addresses of the peers that it trusts, and
+    /// of no others.
+    Traefik,
+    /// The same as `Forward`, and only three statuses.
     Nginx,
 }
 
@@ -57,6 +60,7 @@ impl ProxyKind {
     pub(crate) fn from_path(path: &str) -> Option<Self> {
         match path.strip_prefix(PATH_PREFIX)? {
             "forward" => Some(Self::Forward),
+            "traefik" => Some(Self::Traefik),
             "nginx" => Some(Self::Nginx),
             "envoy" => Some(Self::Envoy),
             rest if rest.starts_with("envoy/") => Some(Self::Envoy),
@@ -70,7 +74,10 @@ impl ProxyKind {
     /// A denial that names the header at fault.
     pub(crate) fn parse_request<'a>(self, head: &'a Parts) -> Result<AuthRequest<'a>, Denial> {
         let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let lines = lines.collect();
+        let mut lines: Vec<_> = lines.collect();
+        if self == Self::Traefik {
+            drop_trusted_peer(&mut lines);
+        }
         // Envoy puts lines of one name together.
         let headers =
             if self == Self::Envoy { Headers::merged(lines) } else { Headers::by_line(lines) };
@@ -84,14 +91,18 @@ impl ProxyKind {
         }
         if self == Self::Envoy {
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());
-            let target = target.strip_prefix("/auth/envoy").unwrap_or_default();
+            // Envoy forwards no request with an empty path, so a client cannot choose this form.
+            let target = match target.strip_prefix("/auth/envoy").unwrap_or_default() {
+                "" => required("x-forwarded-uri", reasons::NO_URI)?,
+                target => target,
+            };
             let host = required("host", reasons::NO_HOST)?;
             let method = head.method.as_str();
             return Ok(AuthRequest {
                 method,
                 host,
                 target,
-                source: client_ip(&headers),
+                source: last_forwarded(&headers),
                 headers,
                 context,
                 ..AuthRequest::default()
@@ -99,10 +110,15 @@ impl ProxyKind {
         }
         Ok(AuthRequest {
             method: required("x-forwarded-method", reasons::NO_METHOD)?,
-            scheme: header("x-forwarded-proto")?.unwrap_or_default(),
+            scheme: match header("x-forwarded-proto")? {
+                // Traefik gives a WebSocket's handshake these schemes.
+                Some("ws") => "http",
+                Some("wss") => "https",
+                scheme => scheme.unwrap_or_default(),
+            },
             host: required("x-forwarded-host", reasons::NO_HOST)?,
             target: required("x-forwarded-uri", reasons::NO_URI)?,
-            source: client_ip(&headers),
+            source: last_forwarded(&headers),
             headers,
             context,
             ..AuthRequest::default()
@@ -121,7 +137,7 @@ impl ProxyKind {
                 let explained = self.explain(request, denied);
                 let denied = explained.as_ref().unwrap_or(denied);
                 let mut response = self.encode_denial(denied, result.format(request, denied));
-                if self == Self::Forward {
+                if matches!(self, Self::Forward | Self::Traefik) {
                     resolve_location(&mut response, request);
                 }
                 response
@@ -174,10 +190,14 @@ impl ProxyKind {
         }
         // A proxy that copies an absent header may keep the client's own.
         allowed.unset_headers(&mutations).for_each(|name| add_header(&mut response, name, ""));
-        if self == Self::Forward {
+        if self != Self::Nginx {
             for (name, value) in allowed.carriers(request, &mutations) {
                 add_header(&mut response, name, &value);
             }
+        }
+        if self == Self::Traefik {
+            // The recipe has removed this header, which a client can send through a load balancer.
+            add_header(&mut response, "x-forwarded-host", request.host);
         }
         response
     }
@@ -191,7 +211,7 @@ impl ProxyKind {
         let status = StatusCode::from_u16(denied.status());
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let is_supported = match self {
-            Self::Forward => true,
+            Self::Forward | Self::Traefik => true,
             // From 500 on, its `failure_mode_allow` would decide.
             Self::Envoy => !status.is_server_error(),
             Self::Nginx => matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
@@ -285,11 +305,15 @@ fn single_header<'a>(headers: &Headers<'a>, name: &str) -> Result<Option<&'a str
     }
 }
 
-/// The proxy's direct client: each hop appends its predecessor.
-fn client_ip(headers: &Headers<'_>) -> Option<IpAddr> {
-    // Split before decoding: the rest of the line is the client's, and may not be UTF-8.
-    let last = headers.all("x-forwarded-for").last()?.rsplit(|byte| *byte == b',').next()?;
-    parse_address(std::str::from_utf8(last).ok()?.trim())
+/// Removes the peer that Traefik has appended to `X-Forwarded-For`, unless it is the only address.
+/// Traefik drops the header of a peer that it does not trust, so an earlier address is the word of
+/// a trusted one.
+fn drop_trusted_peer(lines: &mut [(&str, &[u8])]) {
+    if let Some((_, value)) = lines.iter_mut().rfind(|(name, _)| *name == FORWARDED_FOR)
+        && let Some(comma) = value.iter().rposition(|byte| *byte == b',')
+    {
+        *value = &value[..comma];
+    }
 }
 
 #[cfg(test)]

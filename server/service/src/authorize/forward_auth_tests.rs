@@ -43,6 +43,29 @@ fn each_proxy_convention_is_parsed() {
     }
 }
 
+#[test]
+fn envoy_sends_target_in_either_place() {
+    let headers = [("host", "api.shop"), ("x-forwarded-uri", "/described")];
+    // With `path_prefix`, the header is the client's.
+    for (uri, target) in [("/auth/envoy", "/described"), ("/auth/envoy/", "/")] {
+        let head = head(uri, &headers);
+        assert_eq!(ProxyKind::Envoy.parse_request(&head).unwrap().target, target);
+    }
+}
+
+#[test]
+fn traefik_reports_the_client_of_its_peer() {
+    for (line, client) in [("10.0.0.7", "10.0.0.7"), ("1.1.1.1, 2.2.2.2, 10.0.0.7", "2.2.2.2")] {
+        let mut headers = FORWARDED.to_vec();
+        headers.retain(|(name, _)| !matches!(*name, "x-forwarded-for" | "x-forwarded-proto"));
+        headers.extend([("x-forwarded-for", line), ("x-forwarded-proto", "wss")]);
+        let head = head("/auth/traefik", &headers);
+        let request = ProxyKind::Traefik.parse_request(&head).unwrap();
+        assert_eq!(request.source, client.parse().ok());
+        assert_eq!(request.scheme, "https");
+    }
+}
+
 /// Clients without an address share one counter.
 #[test]
 fn client_address_has_many_forms() {
@@ -56,7 +79,7 @@ fn client_address_has_many_forms() {
         (b"192.0.2.1%eth0", None),
         (b"192.0.2.1, unix:", None),
     ] {
-        let found = client_ip(&Headers::by_line(vec![("x-forwarded-for", line)]));
+        let found = last_forwarded(&Headers::by_line(vec![("x-forwarded-for", line)]));
         assert_eq!(found.map(|ip| ip.to_string()).as_deref(), expected, "{}", line.escape_ascii());
     }
 }

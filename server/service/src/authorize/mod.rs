@@ -9,6 +9,7 @@ mod applied;
 mod attacks_tests;
 mod build;
 mod cached_records;
+mod client_address;
 mod context_keys;
 pub(crate) mod counted;
 mod decision_log;
@@ -67,6 +68,7 @@ pub use self::context_keys::{
     BILL_KEY, DECISION_KEY, DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA,
     LOGS_LIMITS_KEY, MAY_WAIT_KEY, PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA, REFUNDS_KEY,
     ROUTE_DIGEST_KEY, ROUTE_HASH_KEY, ROUTES_VERSION_KEY, SLOT_WAIT_KEY, TIMEOUT_KEY,
+    TRUSTED_PEER_KEY,
 };
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, encode_grpc_message, identity_values};
@@ -158,6 +160,11 @@ impl AuthzService {
     /// The active configuration, for an edge of this process: see [`Self::check_with`].
     pub fn snapshot(&self) -> Arc<ActiveConfig> {
         self.decider.snapshot()
+    }
+
+    /// Replaces the address of one of `authorization.trusted_proxies` with that of its client.
+    pub(crate) fn find_client(&self, request: &mut AuthRequest<'_>) {
+        self.decider.active().authorization.find_client(request);
     }
 
     /// Reads callers' trace contexts.

@@ -129,7 +129,7 @@ impl HttpAuthz {
     pub(crate) fn for_proxy(&self, proxy: ProxyKind) -> &AuthzService {
         match proxy {
             ProxyKind::Envoy => &self.envoy,
-            ProxyKind::Forward | ProxyKind::Nginx => &self.others,
+            ProxyKind::Forward | ProxyKind::Traefik | ProxyKind::Nginx => &self.others,
         }
     }
 }

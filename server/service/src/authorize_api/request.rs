@@ -96,6 +96,7 @@ pub(super) fn parse<'a>(
         target: if path.is_empty() { "/" } else { path },
         headers: Headers::merged(headers.clone()),
         source,
+        trusted_peer: None,
         principal: None,
         certificate: Some(message.certificate).filter(|text| !text.is_empty()),
         context,

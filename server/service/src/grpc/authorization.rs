@@ -82,8 +82,8 @@ impl ExtAuthz {
         request: Request<CheckRequest>,
     ) -> Result<Response<CheckResponse>, Status> {
         let panicked = || envoy_denial(&PANIC_DENIAL).to_message();
-        let call =
-            CallInfo::from_grpc(&request, self.tracer()).with_bill(request.metadata().as_ref());
+        let call = CallInfo::from_grpc(&request, self.tracer())
+            .with_envoy_metadata(request.metadata().as_ref());
         let answer = catch_panic_async(self.answer(request.get_ref(), call), panicked);
         Ok(Response::new(answer.await))
     }

@@ -130,7 +130,7 @@ impl UnaryServices {
     pub(super) async fn check_message(&self, headers: &HeaderMap, message: &[u8]) -> Option<Bytes> {
         let (timer, call) =
             start(&self.authorization_stopwatch, self.authorization.tracer(), headers);
-        let call = call.with_bill(headers);
+        let call = call.with_envoy_metadata(headers);
         let answer = async {
             let mut frame = FrameBuffer::with_capacity(AUTHORIZATION_BYTES);
             self.authorization.answer_encoded(message, call, frame.buffer()).await?;
@@ -171,7 +171,7 @@ impl UnaryServices {
 fn start(stopwatch: &Stopwatch, tracer: &Tracer, headers: &HeaderMap) -> (CallTimer, CallInfo) {
     let timer = stopwatch.start(deadline::from_headers(headers));
     let parent = tracer.parent(headers, ContextSource::Caller);
-    let call = CallInfo { deadline: timer.deadline(), parent, bill: None };
+    let call = CallInfo { deadline: timer.deadline(), parent, ..CallInfo::default() };
     (timer, call)
 }
 

@@ -197,6 +197,7 @@ impl DecideHttp {
         let response = async {
             match form.parse_request(head) {
                 Ok(mut request) => {
+                    authorize.find_client(&mut request);
                     request.certificate = self.authorize.certificate(&request);
                     let call = self.call_info(head, ContextSource::Proxy);
                     authorize.check(&request, call, |result| form.respond(&request, &result)).await

@@ -14,7 +14,7 @@ use tollgate_auth::{
 use tollgate_config::authorization::{DecisionLog, InvalidKeyLimit, OnRouteMismatch};
 use tollgate_config::stranded::Definitions;
 use tollgate_config::{IssueSettings, Rollout, RoutesVersion, Webhook};
-use tollgate_edge::{BodyReader, DenialFormats, EdgeRules, RouteTable};
+use tollgate_edge::{BodyReader, DenialFormats, EdgeRules, RouteTable, TrustedProxies};
 use tollgate_registry::{BlockTable, Registry};
 
 use super::{RouteSettings, ValueSources};
@@ -39,8 +39,10 @@ pub struct Authorization {
     pub settings: HashMap<Arc<str>, RouteSettings>,
     /// Identifies the routes to other processes.
     pub version: Arc<RoutesVersion>,
+    /// The trusted proxies in front of the proxies that ask for decisions.
+    pub trusted_proxies: TrustedProxies,
     /// The proxies that a block must not contain.
-    pub trusted_proxies: Vec<IpNet>,
+    pub all_proxies: Vec<IpNet>,
     /// The blocks, which no configuration has.
     pub blocks: Arc<BlockTable>,
     /// The records of clients, likewise.

@@ -38,13 +38,14 @@ use tollgate_auth::jwt::{REVOCATIONS_MAX, Revocation};
 use tollgate_core::limit::Rules;
 use tollgate_core::path::PathOptions;
 use tollgate_core::time::Wall;
-use tollgate_edge::{KeptHeaders, RouteTable};
+use tollgate_edge::{ClientFrom, KeptHeaders, RouteTable, TrustedProxies};
 
 use self::expressions::Expressions;
 pub(super) use self::jwt::check_claim_path;
 use self::requirements::Requirements;
 use self::route_limits::NamedLimits;
 pub use self::tenants::public_issuer_claim;
+use super::route_warnings::proxy_networks;
 use super::{Field, Inputs, route_table};
 use crate::authorization::{Authorization, DecisionLog, OnRouteMismatch};
 use crate::listeners::Listeners;
@@ -65,11 +66,11 @@ fn tiers(raw: &raw::RawConfig) -> Arc<[Box<str>]> {
     all.into_iter().collect()
 }
 
-/// The proxies of the edge's addresses, and those of forward auth.
-fn trusted_proxies(listeners: &Listeners, table: &RouteTable) -> Vec<IpNet> {
+/// The proxies of the edge's addresses, those of forward auth, and those `in_front` of a proxy.
+fn all_proxies(listeners: &Listeners, table: &RouteTable, in_front: &TrustedProxies) -> Vec<IpNet> {
     let others = listeners.edge_others.iter().flat_map(|(_, other)| &other.trusted_proxies);
-    let of_edge = others.chain([&table.proxies]).flat_map(|proxies| &proxies.trusted);
-    of_edge.chain(&listeners.authorizing_proxies).copied().collect()
+    let listed = others.chain([&table.proxies, in_front]).flat_map(|proxies| &proxies.trusted);
+    listed.chain(&listeners.authorizing_proxies).copied().collect()
 }
 
 fn path_forms(listed: &[RawPathTolerance]) -> PathOptions {
@@ -113,9 +114,17 @@ pub(super) fn validate(
     let included_guards = takeovers::check(root, raw, &routes, &rules);
     let (table, rollouts) =
         route_table::validate(root, raw, &routes, published, &before, &rules, inputs);
+    let trusted_proxies = TrustedProxies {
+        trusted: proxy_networks(
+            &section.key("trusted_proxies"),
+            &raw.authorization.trusted_proxies,
+        ),
+        client_from: ClientFrom::XForwardedFor,
+    };
     Authorization {
         version: Arc::new(super::route_digests::routes_version(root, raw, &table)),
-        trusted_proxies: trusted_proxies(listeners, &table),
+        all_proxies: all_proxies(listeners, &table, &trusted_proxies),
+        trusted_proxies,
         table: Arc::new(RouteTable { tolerated, protected_headers, kept_headers, ..table }),
         rules: Arc::new(rules),
         rollouts,

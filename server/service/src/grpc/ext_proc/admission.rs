@@ -123,6 +123,7 @@ impl Admission<'_> {
             matches!(self.upload.modes.response, Streamed | Buffered | FullDuplexStreamed);
         let request = self.call.request(self.head, sees_end);
         let mut request = request.ok_or_else(|| self.processor.misconfigured(NO_ADDRESS))?;
+        self.active.authorization.find_client(&mut request);
         self.identify(CallerId::from_address(request.source))?;
         let head_bytes = self.head.lines.iter().map(|(name, value)| name.len() + value.len()).sum();
         self.head_memory.resize(head_bytes).map_err(BufferError::from)?;

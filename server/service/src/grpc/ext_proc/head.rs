@@ -51,7 +51,7 @@ impl CallMetadata {
             find_header(metadata, name).map(|it| String::from_utf8_lossy(it.as_bytes()).into())
         };
         let parent = tracer.parent(metadata, ContextSource::Caller);
-        let info = CallInfo { parent, ..CallInfo::default() }.with_bill(metadata);
+        let info = CallInfo { parent, ..CallInfo::default() }.with_envoy_metadata(metadata);
         Self {
             hold: info.bill.map(|bill| hold_of(bill).to_string()).unwrap_or_default(),
             info,
@@ -80,6 +80,7 @@ impl CallMetadata {
             // Envoy joins the lines of some headers.
             headers: Headers::merged(lines(head).collect()),
             source: parse_address(head.attribute("source.address")?),
+            trusted_peer: None,
             principal: first(&PRINCIPALS),
             certificate: first(&CERTIFICATES),
             context,
