@@ -1,14 +1,15 @@
 //! Expresses an operation's `security` as a route's `auth`, `scopes` and `allow`.
 //!
-//! Where Tollgate cannot express it exactly, the route is stricter, and a note says so.
+//! Where Tollgate cannot express it exactly, the route is stricter, and the import says so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tollgate_config::excerpt;
+
 use crate::names::{fit, with_hash};
-use crate::node::{Node, Value};
-use crate::note_once;
-use crate::operation::{Operation, SchemeUse};
-use crate::scheme::Schemes;
+use crate::node::Node;
+use crate::scheme::{Scheme, Schemes};
+use crate::security::{Demand, SchemeUse, Security};
 
 /// The requirements that the routes name.
 pub(crate) type Requirements = BTreeMap<String, Node>;
@@ -21,16 +22,13 @@ pub(crate) struct Access {
     pub(crate) allow: Option<String>,
 }
 
-/// What the document demands of an operation's callers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Security {
-    #[default]
-    Required,
-    /// `{}` is one of the alternatives.
-    Optional,
-    Absent,
-    /// Only in a record: the operation has no security, but had some at an earlier import.
-    Lost,
+/// How an access differs from the document's security.
+#[derive(Default)]
+pub(crate) struct Differences {
+    /// Why it denies callers that the document allows.
+    pub(crate) shortfall: Option<String>,
+    /// Whether one credential meets several combined schemes.
+    pub(crate) shares_credential: bool,
 }
 
 /// Providers that must all accept a request. The first supplies the identity, and so its scopes.
@@ -41,18 +39,6 @@ struct Alternative {
     scopes: BTreeSet<String>,
 }
 
-impl Security {
-    pub(crate) fn of(operation: &Operation) -> Self {
-        if operation.security.iter().all(Vec::is_empty) {
-            Self::Absent
-        } else if operation.security.iter().any(Vec::is_empty) {
-            Self::Optional
-        } else {
-            Self::Required
-        }
-    }
-}
-
 impl Access {
     pub(crate) fn named(auth: &str) -> Self {
         Self { auth: Some(auth.to_owned()), ..Self::default() }
@@ -60,23 +46,35 @@ impl Access {
 
     /// The access to an operation that has security.
     pub(crate) fn new(
-        operation: &Operation,
+        demand: &Demand,
         schemes: &Schemes,
         requirements: &mut Requirements,
-        notes: &mut Vec<String>,
+        differences: &mut Differences,
     ) -> Self {
-        let mut note = |text: &str| note_once(notes, format!("{}: {text}", operation.target));
-        let each = operation.security.iter();
-        let each = each.filter_map(|it| alternative(it, schemes, requirements, &mut note));
-        let exact: BTreeSet<_> = each.collect();
+        let mut exact = BTreeSet::new();
+        let mut by_schemes = BTreeMap::new();
+        let mut repeats_combination = false;
+        for uses in &demand.alternatives {
+            let Some(one) = alternative(uses, demand, schemes, requirements, differences) else {
+                continue;
+            };
+            // Of two requirements for the same credentials, the policy sees only the first.
+            let names: BTreeSet<_> = uses.iter().map(|it| it.name.as_str()).collect();
+            let first = by_schemes.entry(names).or_insert_with(|| one.providers.clone());
+            repeats_combination |= *first != one.providers;
+            exact.insert(one);
+        }
         if exact.is_empty() {
             return Self::named("deny");
         }
-        if repeats_combination(operation) {
-            note("alternatives combine the same schemes, so a caller may need the scopes of both");
+        let all: BTreeSet<_> = exact.iter().map(|one| tighten(one, &exact)).collect();
+        if all != exact || repeats_combination {
+            let reason = "its alternatives share a scheme, so a caller may need the scopes of \
+                          several; if that denies your callers, edit the route's `scopes` and \
+                          `allow`";
+            differences.shortfall.get_or_insert(reason.to_owned());
         }
-        let all: BTreeSet<_> = exact.iter().map(|one| tighten(one, &exact, &mut note)).collect();
-        let is_optional = Security::of(operation) == Security::Optional;
+        let is_optional = demand.security() == Security::Optional;
         let auth = Some(requirement(&all, is_optional, requirements));
         let scopes = all.iter().take(1).flat_map(|first| &first.scopes);
         let is_common = |scope: &&String| all.iter().all(|one| one.scopes.contains(*scope));
@@ -118,27 +116,45 @@ impl Access {
 /// `None` for `{}`, and if Tollgate cannot verify one of the schemes.
 fn alternative(
     uses: &[SchemeUse],
+    demand: &Demand,
     schemes: &Schemes,
     known: &mut Requirements,
-    note: &mut impl FnMut(&str),
+    differences: &mut Differences,
 ) -> Option<Alternative> {
     // The scopes that the document lists, and those that mark a kind of key.
     let mut by_provider = BTreeMap::<&str, (BTreeSet<String>, BTreeSet<String>)>::new();
     for one in uses {
-        let scheme = schemes.get(one.name.as_str())?;
-        let (listed, marks) = by_provider.entry(&scheme.provider).or_default();
-        listed.extend(one.scopes.iter().map(|scope| scope.as_str().to_owned()));
+        let Some(scheme) = schemes.get(one.name.as_str()) else {
+            let name = excerpt(one.name.as_str());
+            differences.shortfall = Some(format!(
+                "Tollgate cannot verify the scheme `{name}`, so the route denies its callers; to \
+                 use a provider of yours, pass `--provider {name}=PROVIDER`"
+            ));
+            return None;
+        };
+        let (listed, marks) = by_provider.entry(provider(scheme, demand, schemes)).or_default();
+        listed.extend(one.scopes.iter().cloned());
         marks.extend(scheme.needs_own_scope.then(|| scheme.own_name.clone()));
     }
-    if by_provider.len() < uses.len() {
-        note("combined schemes have the same provider, so one credential meets them all");
-    }
+    differences.shares_credential |= by_provider.len() < uses.len();
     let mut parts: Vec<_> = by_provider.into_iter().collect();
     parts.sort_by_key(|(_, (listed, marks))| (listed.is_empty(), marks.is_empty()));
     let mut parts = parts.into_iter().map(|(name, (listed, marks))| (name, &listed | &marks));
     let (first, scopes) = parts.next()?;
     let others = parts.map(|(name, scopes)| with_scopes(name, scopes, known));
     Some(Alternative { providers: [first.to_owned()].into_iter().chain(others).collect(), scopes })
+}
+
+/// The provider that verifies a scheme of `demand`. Two providers that find the same API key would
+/// count it as two credentials and reject it, so one reads it, and scopes tell the kinds apart.
+fn provider<'a>(scheme: &'a Scheme, demand: &Demand, schemes: &'a Schemes) -> &'a str {
+    let mut provider = &scheme.provider;
+    for other in demand.uses().filter_map(|it| schemes.get(it.name.as_str())) {
+        if scheme.key_location().is_some() && other.key_location() == scheme.key_location() {
+            provider = provider.min(&other.provider);
+        }
+    }
+    provider
 }
 
 /// The name of a requirement for a credential of `provider` that has `scopes`.
@@ -154,28 +170,14 @@ fn with_scopes(provider: &str, scopes: BTreeSet<String>, known: &mut Requirement
     name
 }
 
-/// Of two such alternatives, the policy sees only the identity of the first that authenticates.
-fn repeats_combination(operation: &Operation) -> bool {
-    let mut seen = BTreeSet::new();
-    let mut combined = operation.security.iter().filter(|uses| uses.len() > 1);
-    combined.any(|uses| !seen.insert(BTreeSet::from_iter(uses.iter().map(|it| it.name.as_str()))))
-}
-
 /// A policy sees only an alternative's first provider. So a caller who met another alternative with
 /// that provider must not pass with the scopes of this one alone.
-fn tighten(
-    one: &Alternative,
-    all: &BTreeSet<Alternative>,
-    note: &mut impl FnMut(&str),
-) -> Alternative {
+fn tighten(one: &Alternative, all: &BTreeSet<Alternative>) -> Alternative {
     let mut tight = one.clone();
     for other in all.iter().filter(|other| other.providers.first() == one.providers.first()) {
         if !one.providers.iter().all(|name| other.providers.contains(name)) {
             tight.scopes.extend(other.scopes.iter().cloned());
         }
-    }
-    if tight != *one {
-        note("alternatives share a scheme, so the combined one needs the scopes of both");
     }
     tight
 }
@@ -193,10 +195,9 @@ fn requirement(all: &BTreeSet<Alternative>, is_optional: bool, known: &mut Requi
     let names = Vec::from_iter(names);
     let name = fit(&(names.join(".or.") + if is_optional { ".or.anonymous" } else { "" }));
     if names.len() > 1 || is_optional {
-        let yes =
-            Node { value: Value::Text { text: "true".into(), is_plain: true }, ..Node::default() };
         let any = ("any", Some(Node::texts(&names)));
-        known.insert(name.clone(), Node::map([any, ("allow_missing", is_optional.then_some(yes))]));
+        known
+            .insert(name.clone(), Node::map([any, ("allow_missing", is_optional.then(Node::yes))]));
     }
     name
 }

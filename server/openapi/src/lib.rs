@@ -1,25 +1,34 @@
-//! Converts an OpenAPI 3.0 or 3.1 document to a file of routes, for `tollgate import openapi`.
+//! Converts a Swagger 2.0 or OpenAPI 3 document to a file of routes, for `tollgate import openapi`.
 //!
-//! `operation` reads the document, `route` makes a route of each operation, and `merge` writes them
-//! into the previous file's text. A first import merges into an empty file. Nothing here opens a
-//! file or a connection, and nothing reads the schemas of requests.
+//! `operation` reads the document, and `route` makes a route of each operation. Where several
+//! operations match one request, `ambiguity` and `crossing` give it the guards of each. `merge`
+//! writes the routes into the previous file's text. A first import merges into an empty file.
+//! Nothing here opens a file or a connection, and nothing reads the schemas of requests.
 
 mod access;
+mod ambiguity;
+mod crossing;
 mod document;
 mod editor;
+mod google;
 mod merge;
 mod names;
 mod node;
 mod operation;
 mod options;
 mod origin;
+mod overlap;
 mod pairing;
+mod parameters;
 mod parse;
 mod route;
 mod route_file;
 mod scheme;
 mod scheme_record;
+mod security;
+mod segment;
 mod server;
+mod server_url;
 mod target;
 mod update;
 
@@ -27,6 +36,7 @@ use std::path::Path;
 
 use tollgate_config::{Config, Issue, Issues, Report};
 
+use self::crossing::Crossings;
 use self::document::Document;
 pub use self::document::ReadFile;
 pub use self::names::is_name;
@@ -64,6 +74,9 @@ pub struct Imported {
     pub unsecured: Vec<ListedRoute>,
     /// The operations with security whose routes admit anonymous callers.
     pub open: Vec<ListedRoute>,
+    /// The routes that deny requests which the document allows, each with the reason and the
+    /// remedy. The import has failed for these. The lines may have control characters.
+    pub shortfalls: Vec<String>,
     /// What changed in the previous file, and what works differently than the document says. The
     /// lines may have control characters.
     pub notes: Vec<String>,
@@ -98,11 +111,24 @@ pub fn import(
     let settings = options.resolve(file.settings.as_ref(), name)?;
     let mut notes = Vec::new();
     let operations = operation::read_all(&mut document, &settings, &mut notes)?;
-    let routes = Routes::new(&mut document, &operations, &settings, &mut notes)?;
-    let authorization = validate(&routes, &document.root.source, &mut notes)?;
+    let count = operations.len();
+    let mut routes = Routes::new(&mut document, operations, &settings, &mut notes)?;
+    let written = merge::preview(&file, &routes.all, &settings);
+    let crossings = Crossings {
+        operations: &routes.operations,
+        routes: &routes.all,
+        written: &written,
+        schemes: &routes.schemes,
+        requirements: &mut routes.requirements,
+        notes: &mut notes,
+    };
+    let added = crossings.routes()?;
+    routes.all.extend(added);
+    route::assign_ids(&mut routes.all, &settings.name);
+    let authorization = validate(&mut routes, &document.root.source)?;
     let imported = Imported {
-        main_sections: routes.main_sections.clone() + &authorization,
-        operations: operations.len(),
+        main_sections: routes.main_sections() + &authorization,
+        operations: count,
         notes,
         ..Imported::default()
     };
@@ -111,7 +137,7 @@ pub fn import(
 
 /// Loads the routes as a node would, so that no rule of a configuration is repeated here. Returns
 /// the section `authorization`, if the routes need one.
-fn validate(routes: &Routes, source: &str, notes: &mut Vec<String>) -> Result<String, Report> {
+fn validate(routes: &mut Routes, source: &str) -> Result<String, Report> {
     let Err(report) = Config::parse(source, &routes.to_config(), Path::new("")) else {
         return Ok(String::new());
     };
@@ -119,14 +145,17 @@ fn validate(routes: &Routes, source: &str, notes: &mut Vec<String>) -> Result<St
     let mut settings = String::new();
     for issue in report.issues() {
         let index = issue.path.strip_prefix("routes[").and_then(|rest| rest.split_once(']'));
-        let route = index.and_then(|(index, _)| routes.all.get(index.parse::<usize>().ok()?));
-        let subject = route.map_or(issue.path.clone(), |route| route.target.to_string());
+        let route = index.and_then(|(index, _)| routes.all.get_mut(index.parse::<usize>().ok()?));
+        let subject = route.as_ref().map_or(issue.path.clone(), |route| route.target.to_string());
         if let Some((key, reading)) = READINGS.iter().find(|it| issue.path.ends_with(it.0)) {
             settings.push_str(&format!("  {key}: true    # `false` if no upstream {reading}\n"));
-        } else if issue.path.ends_with("].priority") {
+        } else if issue.path.ends_with("].priority")
+            && let Some(route) = route
+        {
             // The document does not say which of two operations gets a request for both.
             let help = issue.help.as_deref().unwrap_or_default();
-            note_once(notes, format!("edit the routes before use: {}; {help}", issue.message));
+            let reason = format!("no node loads the file, because {}; {help}", issue.message);
+            route.shortfall = Some(reason);
         } else {
             let message = format!("cannot import {subject}: {}", issue.message);
             issues.push(Issue::with_file(source, message));
@@ -150,6 +179,10 @@ fn note_once(notes: &mut Vec<String>, note: String) {
 }
 
 #[cfg(test)]
+mod format_tests;
+#[cfg(test)]
 mod merge_tests;
+#[cfg(test)]
+mod overlap_tests;
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use tollgate_config::{Issue, Issues, Report};
 use tollgate_core::route::PathPattern;
 
-use crate::access::{Access, Security};
+use crate::access::Access;
 use crate::editor::{Editor, comment};
 use crate::names::with_hash;
 use crate::node::Node;
@@ -17,6 +17,7 @@ use crate::pairing::{last_import, pair};
 use crate::parse::yaml;
 use crate::route::{Route, Routes, check_size};
 use crate::route_file::{OldRoute, RECORD, RouteFile, SETTINGS};
+use crate::security::Security;
 use crate::update::Update;
 use crate::{Imported, ListedRoute};
 
@@ -78,6 +79,22 @@ pub(crate) fn merge(
         merger.imported.notes.push(note.to_owned());
     }
     Ok(merger.finish(upstreams)?)
+}
+
+/// Each of the routes as the file has it after a merge, which keeps the user's edits.
+pub(crate) fn preview(file: &RouteFile, routes: &[Route], settings: &Settings<'_>) -> Vec<Node> {
+    let mut written: Vec<_> = routes.iter().map(Route::to_node).collect();
+    // Of the copies of a route, the first counts.
+    for (old, found) in file.routes.iter().zip(pair(&file.routes, routes)).rev() {
+        let Some(index) = found else { continue };
+        let last = last_import(old).unwrap_or_default();
+        // The merge itself reports the changes and the conflicts.
+        if let Ok(update) = Update::new(&old.node, &last, &routes[index], settings, &mut Vec::new())
+        {
+            written[index] = old.node.with(&update.changes);
+        }
+    }
+    written
 }
 
 impl Merger<'_> {
@@ -144,6 +161,7 @@ impl Merger<'_> {
                 self.imported.notes.push(format!("added route `{id}` for {}", route.target));
             }
             let node = Route { id, ..(*route).clone() }.to_node();
+            let node = node.with(&route.missing_guards(&node));
             for (index, (key, value)) in node.entries().iter().enumerate() {
                 let dash = if index == 0 { '-' } else { ' ' };
                 self.editor.insert(at, &format!("{indent}{dash} {key}: {value}"));
@@ -235,6 +253,13 @@ impl Merger<'_> {
                 let note = format!("route `{id}` is edited, and lacks {}", missing.join(", "));
                 self.imported.notes.push(note);
             }
+        }
+        // A user who has edited the route has decided what the import could not.
+        if let Some(reason) = &route.shortfall
+            && Access::read(&node, "auth") == route.access
+            && node.get("priority").is_none()
+        {
+            self.imported.shortfalls.push(format!("{} (route {id}): {reason}", route.target));
         }
         let listed = ListedRoute { id, request: route.target.to_string(), auth };
         if route.security == Security::Absent {

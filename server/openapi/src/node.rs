@@ -57,6 +57,10 @@ impl Node {
         Self { value: Value::Text { text: text.into(), is_plain: false }, ..Self::default() }
     }
 
+    pub(crate) fn yes() -> Self {
+        Self { value: Value::Text { text: "true".into(), is_plain: true }, ..Self::default() }
+    }
+
     pub(crate) fn texts(texts: &[impl AsRef<str>]) -> Self {
         Self::list(texts.iter().map(|text| Self::text(text.as_ref())))
     }
@@ -78,6 +82,14 @@ impl Node {
             (key.as_str(), change.map_or(Some(value.clone()), |(_, new)| new.clone()))
         });
         Self::map(own.chain(changes.iter().filter(|(key, _)| self.get(key).is_none()).cloned()))
+    }
+
+    /// Whether the two are one mapping of a file, and not only equal.
+    pub(crate) fn is_same_map(&self, other: &Self) -> bool {
+        match (&self.value, &other.value) {
+            (Value::Map(own), Value::Map(other)) => Rc::ptr_eq(own, other),
+            _ => false,
+        }
     }
 
     pub(crate) const fn is_null(&self) -> bool {

@@ -1,60 +1,83 @@
 //! Reads the operations of a document, each with the server and the security that apply to it.
 
 use tollgate_config::{Issue, Issues, Report, excerpt};
-use tollgate_core::plan::is_unprintable;
 
-use crate::document::Document;
+use crate::document::{Document, Version};
 use crate::node::Node;
 use crate::note_once;
 use crate::options::{Options, Settings};
 use crate::origin::Origin;
+use crate::security::Demand;
 use crate::server::Server;
 use crate::target::Target;
 
 /// As many as a configuration may have routes.
 const OPERATIONS_MAX: usize = 10_000;
 
-/// Alternatives of one operation, and schemes of one alternative.
-const SCHEMES_MAX: usize = 16;
-
-/// Scopes of one operation. More do not fit into a policy.
-const SCOPES_MAX: usize = 128;
-
 /// Keys of a path item or an operation that are checked for spelling.
 const KEYS_MAX: usize = 64;
 
-const METHODS: [&str; 8] = ["get", "put", "post", "delete", "options", "head", "patch", "trace"];
-const PATH_KEYS: &str = "summary description servers parameters";
-const OPERATION_KEYS: &str = "tags summary description externalDocs operationId parameters \
-                              requestBody responses callbacks deprecated security servers";
-const ROOT_KEYS: &str = "openapi info jsonSchemaDialect servers paths components security tags \
-                         externalDocs $schema";
+/// The methods that have a key of their own in a path item.
+const METHODS: [&str; 9] =
+    ["get", "put", "post", "delete", "options", "head", "patch", "trace", "query"];
 
+/// Amazon's operation for the path's other methods. Its gateway has neither `TRACE` nor `QUERY`.
+const ANY_METHOD: &str = "x-amazon-apigateway-any-method";
+
+/// Extensions with which another gateway routes or guards requests, and which are not imported.
+const SKIPPED_EXTENSIONS: [&str; 5] =
+    ["x-google-allow", "x-google-backend", "x-google-quota", "x-ms-paths", "x-security"];
+
+/// The keys that a version of the specification has, beside the methods.
+struct Keys {
+    root: &'static str,
+    path: &'static str,
+    operation: &'static str,
+}
+
+const OPENAPI_KEYS: Keys = Keys {
+    root: "openapi $self info jsonSchemaDialect servers paths components security tags \
+           externalDocs $schema",
+    path: "summary description additionalOperations servers parameters",
+    operation: "tags summary description externalDocs operationId parameters requestBody \
+                responses callbacks deprecated security servers",
+};
+
+const SWAGGER_KEYS: Keys = Keys {
+    root: "swagger info host basePath schemes consumes produces paths definitions parameters \
+           responses securityDefinitions security tags externalDocs $schema",
+    path: "parameters",
+    operation: "tags summary description externalDocs operationId consumes produces parameters \
+                responses schemes deprecated security",
+};
+
+#[derive(Clone)]
 pub(crate) struct Operation {
     /// Where messages point.
     pub(crate) node: Node,
+    pub(crate) path_item: Node,
     pub(crate) id: Option<String>,
     /// The path as the document writes it, for messages.
     pub(crate) shown_path: String,
     pub(crate) target: Target,
+    /// The same path with the types of its parameters, or without them if `target` has them. It
+    /// gets no route, and is set only where it affects the guards of another.
+    pub(crate) other_reading: Option<Target>,
     pub(crate) origin: Option<Origin>,
-    /// Alternatives, of which a request must meet one by meeting all its entries.
-    pub(crate) security: Vec<Vec<SchemeUse>>,
-}
-
-/// A security scheme that an operation names.
-#[derive(Clone)]
-pub(crate) struct SchemeUse {
-    pub(crate) name: Node,
-    pub(crate) scopes: Vec<Node>,
+    pub(crate) demand: Demand,
+    /// Whether no route can serve the operation safely.
+    pub(crate) is_denied: bool,
+    /// Why its route denies requests that the document allows.
+    pub(crate) shortfall: Option<String>,
 }
 
 struct Reader<'a, 'd> {
     document: &'a mut Document<'d>,
     options: &'a Options,
     notes: &'a mut Vec<String>,
+    keys: &'static Keys,
     server: Server,
-    security: Vec<Vec<SchemeUse>>,
+    demand: Demand,
     operations: Vec<Operation>,
 }
 
@@ -63,12 +86,20 @@ pub(crate) fn read_all(
     settings: &Settings<'_>,
     notes: &mut Vec<String>,
 ) -> Result<Vec<Operation>, Report> {
-    let (root, options) = (document.root.clone(), &settings.all);
-    note_unknown_keys(&root, ROOT_KEYS, "the document", notes);
-    let server = Server::read(&root, options, notes)?.unwrap_or_default();
-    let security = root.get("security").map(read_security).transpose()?.unwrap_or_default();
+    let root = document.root.clone();
+    let options = &settings.all;
+    let (keys, server) = if document.version == Version::Swagger {
+        (&SWAGGER_KEYS, Server::read_swagger(&root, &root, options, notes)?)
+    } else {
+        let server = Server::read(&root, options, notes)?;
+        (&OPENAPI_KEYS, server.unwrap_or_else(|| Server::unnamed(options)))
+    };
+    note_unknown_keys(&root, keys.root, "the document", notes);
+    let demand = root.get("security").map(|list| Demand::read(list, document)).transpose()?;
+    let demand = demand.unwrap_or_default();
     let paths = root.get("paths").map(|paths| document.resolve(paths, "`paths`")).transpose()?;
-    let mut reader = Reader { document, options, notes, server, security, operations: Vec::new() };
+    let mut reader =
+        Reader { document, options, notes, keys, server, demand, operations: Vec::new() };
     let mut issues = Issues::default();
     let items = paths.iter().flat_map(Node::entries).filter(|(key, _)| !is_extension(key));
     for (count, (path, item)) in items.enumerate() {
@@ -109,32 +140,52 @@ impl Reader<'_, '_> {
             let message = "`security` has no effect on a path item";
             return Err(security.error(message, "move it into each of the path's operations"));
         }
-        note_unknown_keys(&item, &format!("{PATH_KEYS} {}", METHODS.join(" ")), &shown, self.notes);
+        let known = format!("{} {}", self.keys.path, METHODS.join(" "));
+        note_unknown_keys(&item, &known, &shown, self.notes);
         self.note_unusual_path(template, &shown);
-        let inherited = Server::read(&item, self.options, self.notes)?;
-        let inherited = inherited.unwrap_or_else(|| self.server.clone());
-        for method in METHODS {
-            let Some(operation) = item.get(method) else { continue };
+        let inherited = self.own_server(&item)?.unwrap_or_else(|| self.server.clone());
+        for (method, operation) in operations_of(&item)? {
             let node = self.document.resolve(operation, "an operation")?;
-            let server = Server::read(&node, self.options, self.notes)?;
-            let Server { origin, path: base } = server.unwrap_or_else(|| inherited.clone());
-            let base = self.options.base_path.as_ref().unwrap_or(&base);
-            let target = Target::new(method, &format!("{base}{template}")).map_err(|reason| {
+            let server = self.own_server(&node)?.unwrap_or_else(|| inherited.clone());
+            let target = Target::new(&method, &server.paths, template).map_err(|reason| {
                 path.error(format!("cannot match the path {shown}: {reason}"), "correct the path")
             })?;
-            note_unknown_keys(&node, OPERATION_KEYS, &target.to_string(), self.notes);
-            if method == "trace" {
-                note_once(self.notes, "the edge rejects TRACE requests on every route".to_owned());
+            note_unknown_keys(&node, self.keys.operation, &target.to_string(), self.notes);
+            if ["TRACE", "CONNECT"].contains(&&*method) {
+                note_once(self.notes, format!("the edge rejects {method} requests on every route"));
             }
             let id = node.get("operationId").filter(|id| !id.is_null());
             let id = id.map(|id| id.expect_str("`operationId`")).transpose()?;
             let id = id.filter(|id| !id.is_empty()).map(str::to_owned);
-            let security = node.get("security").map(read_security).transpose()?;
-            let security = security.unwrap_or_else(|| self.security.clone());
-            let shown_path = shown.clone();
-            self.operations.push(Operation { node, id, shown_path, target, origin, security });
+            let demand = match node.get("security") {
+                Some(list) => Demand::read(list, self.document)?,
+                None => self.demand.clone(),
+            };
+            self.operations.push(Operation {
+                node,
+                path_item: item.clone(),
+                id,
+                shown_path: shown.clone(),
+                target,
+                other_reading: None,
+                origin: server.origin,
+                demand,
+                is_denied: false,
+                shortfall: None,
+            });
         }
         Ok(())
+    }
+
+    /// The server of a path item or an operation; `None` if it inherits one.
+    fn own_server(&mut self, owner: &Node) -> Result<Option<Server>, Issue> {
+        if self.document.version != Version::Swagger {
+            return Server::read(owner, self.options, self.notes);
+        }
+        if owner.strings_at("schemes").is_empty() {
+            return Ok(None);
+        }
+        Server::read_swagger(&self.document.root, owner, self.options, self.notes).map(Some)
     }
 
     fn note_unusual_path(&mut self, template: &str, shown: &str) {
@@ -151,54 +202,31 @@ impl Reader<'_, '_> {
     }
 }
 
-/// An absent value is an error and never means "no security": the file may have been cut.
-fn read_security(list: &Node) -> Result<Vec<Vec<SchemeUse>>, Issue> {
-    let too_many = |what: &str, max: usize| {
-        list.error(format!("`security` has more than {max} {what}"), "remove some")
-    };
-    let (mut alternatives, mut scope_count) = (Vec::new(), 0);
-    for requirement in list.expect_list("`security`")? {
-        let mut uses = Vec::new();
-        for (name, scopes) in requirement.expect_map("an entry of `security`")? {
-            let what = format!("the scopes of `{}`", excerpt(name.expect_str("a scheme's name")?));
-            let scopes = scopes.expect_list(&what).map_err(|mut issue| {
-                issue.help = Some("write `[]` if the scheme needs no scopes".to_owned());
-                issue
-            })?;
-            scope_count += scopes.len();
-            if scope_count > SCOPES_MAX {
-                return Err(too_many("scopes", SCOPES_MAX));
-            }
-            if uses.len().max(alternatives.len()) >= SCHEMES_MAX {
-                return Err(too_many("schemes", SCHEMES_MAX));
-            }
-            scopes.iter().try_for_each(check_scope)?;
-            uses.push(SchemeUse { name: name.clone(), scopes: scopes.to_vec() });
-        }
-        if !uses.is_empty() || !alternatives.iter().any(Vec::is_empty) {
-            alternatives.push(uses);
+/// The operations of a path item, each with its method as a request has it.
+fn operations_of(item: &Node) -> Result<Vec<(String, &Node)>, Issue> {
+    let mut operations = Vec::new();
+    for method in METHODS {
+        let fallback =
+            if ["trace", "query"].contains(&method) { None } else { item.get(ANY_METHOD) };
+        if let Some(operation) = item.get(method).or(fallback) {
+            operations.push((method.to_ascii_uppercase(), operation));
         }
     }
-    Ok(alternatives)
-}
-
-fn check_scope(scope: &Node) -> Result<(), Issue> {
-    /// Longer than the URLs that some issuers use as scopes.
-    const BYTES_MAX: usize = 256;
-    let text = scope.expect_str("a scope")?;
-    if (1..=BYTES_MAX).contains(&text.len()) && !text.contains(is_unprintable) {
-        return Ok(());
+    if let Some(additional) = item.get("additionalOperations") {
+        for (method, operation) in additional.expect_map("`additionalOperations`")? {
+            operations.push((method.expect_str("a method")?.to_owned(), operation));
+        }
     }
-    let help = format!("use 1 to {BYTES_MAX} bytes, without control characters");
-    Err(scope.error(format!("invalid scope `{}`", excerpt(text)), help))
+    Ok(operations)
 }
 
 /// A misspelled `security` or method would otherwise vanish.
 fn note_unknown_keys(node: &Node, known: &str, owner: &str, notes: &mut Vec<String>) {
     for (key, _) in node.entries().iter().take(KEYS_MAX) {
         let name = key.as_str();
-        let is_operation = name == "x-amazon-apigateway-any-method";
-        if is_operation || !is_extension(key) && !known.split(' ').any(|known| known == name) {
+        if SKIPPED_EXTENSIONS.contains(&name) {
+            note_once(notes, format!("skipped `{name}`, whose rules the routes do not have"));
+        } else if !is_extension(key) && !known.split(' ').any(|known| known == name) {
             note_once(notes, format!("skipped `{}` in {owner}", excerpt(name)));
         }
     }

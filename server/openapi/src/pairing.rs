@@ -36,7 +36,10 @@ pub(crate) fn last_import(old: &OldRoute) -> Option<Route> {
     }
     let matches = old.node.get("match")?;
     let is_plain = |(key, _): &(Node, Node)| ["path", "methods", "query"].contains(&key.as_str());
-    let target = Target::from_match(matches).filter(|_| matches.entries().iter().all(is_plain))?;
+    let target = Target::from_match(matches)?;
+    if !matches.entries().iter().all(is_plain) || !target.other_paths.is_empty() {
+        return None;
+    }
     Some(Route { target, ..Route::default() })
 }
 

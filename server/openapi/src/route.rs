@@ -1,37 +1,37 @@
 //! The routes and upstreams that a document asks for, before any hand-written change.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tollgate_config::{Issue, Report};
 
-use crate::access::{Access, Requirements, Security};
+use crate::access::{Access, Differences, Requirements};
 use crate::document::Document;
 use crate::names::{fit, slug, with_hash};
 use crate::node::Node;
-use crate::note_once;
 use crate::operation::Operation;
 use crate::options::{Settings, Upstream};
 use crate::origin::Origin;
 use crate::scheme::{self, Schemes, Suggestion};
 use crate::scheme_record::SchemeRecord;
+use crate::security::{Demand, Security};
 use crate::target::Target;
+use crate::{ambiguity, note_once};
 
 /// The bound of a configuration file.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Routes {
+    /// The route of each of `operations`, and then those for crossing paths.
     pub(crate) all: Vec<Route>,
+    pub(crate) operations: Vec<Operation>,
     pub(crate) upstreams: BTreeMap<String, Node>,
+    pub(crate) schemes: Schemes,
     pub(crate) scheme_record: SchemeRecord,
-    /// The `providers` and `requirements` to add to the main file.
-    pub(crate) main_sections: String,
-    /// The same with a stand-in for each provider that the main file has already.
-    complete_sections: String,
+    pub(crate) requirements: Requirements,
 }
 
-/// One operation's route.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// The route of one operation, or of the requests that several share.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Route {
     pub(crate) id: String,
     pub(crate) operation_id: Option<String>,
@@ -39,65 +39,66 @@ pub(crate) struct Route {
     pub(crate) security: Security,
     pub(crate) access: Access,
     pub(crate) upstream: Option<String>,
+    /// Why the route denies requests that the document allows.
+    pub(crate) shortfall: Option<String>,
+    /// The hand-written `limits` of the routes whose requests this one takes.
+    pub(crate) limits: Vec<Node>,
+    /// Their hand-written `allow_from`.
+    pub(crate) allow_from: Option<Node>,
 }
 
 impl Routes {
     pub(crate) fn new(
         document: &mut Document<'_>,
-        operations: &[Operation],
+        operations: Vec<Operation>,
         settings: &Settings<'_>,
         notes: &mut Vec<String>,
     ) -> Result<Self, Report> {
         let mut scheme_record = SchemeRecord::read(&settings.saved);
-        let schemes = scheme::read_all(document, operations, settings, &mut scheme_record, notes)?;
-        let (mut requirements, mut upstreams) = (Requirements::new(), Upstreams::new(operations));
-        let (mut all, mut by_shape) = (Vec::<Route>::new(), BTreeMap::new());
+        let schemes = scheme::read_all(document, &operations, settings, &mut scheme_record, notes)?;
+        let operations = ambiguity::resolve(operations, document, notes)?;
+        let mut requirements = Requirements::new();
+        let mut upstreams = Upstreams::new(&operations);
+        let mut all = Vec::new();
         let mut bytes = 0;
-        for operation in operations {
-            let security = Security::of(operation);
-            let access = match security {
-                Security::Absent => {
-                    Access::named(settings.all.unsecured.as_deref().unwrap_or("deny"))
-                }
-                _ => Access::new(operation, &schemes, &mut requirements, notes),
+        for operation in &operations {
+            let mut route = Route {
+                operation_id: operation.id.clone(),
+                target: operation.target.clone(),
+                upstream: upstreams.choose(operation, settings),
+                shortfall: operation.shortfall.clone(),
+                ..Route::default()
             };
-            let (operation_id, target) = (operation.id.clone(), operation.target.clone());
-            let upstream = upstreams.choose(operation, settings);
-            let route =
-                Route { id: String::new(), operation_id, target, security, access, upstream };
+            if operation.is_denied {
+                route.access = Access::named("deny");
+            } else if operation.demand.security() == Security::Absent {
+                route.security = Security::Absent;
+                route.access = Access::named(settings.all.unsecured.as_deref().unwrap_or("deny"));
+            } else {
+                route.guard(&operation.demand, &schemes, &mut requirements, notes);
+            }
             bytes += route.to_node().to_string().len();
             check_size(bytes, &operation.node)?;
-            match by_shape.entry(route.target.shape()) {
-                Entry::Occupied(first) => {
-                    let (index, earlier): (usize, &Operation) = *first.get();
-                    check_twin(&all[index], earlier, &route, operation, notes)?;
-                }
-                Entry::Vacant(place) => {
-                    place.insert((all.len(), operation));
-                    all.push(route);
-                }
-            }
+            all.push(route);
         }
-        assign_ids(&mut all, &settings.name);
-        note_shared_locations(&schemes, &requirements, notes);
-        let existing = schemes.values().filter(|scheme| scheme.suggestion.is_none());
-        let unsecured =
-            settings.all.unsecured.iter().filter(|it| !["none", "deny"].contains(&&***it));
-        let existing = existing.map(|scheme| &scheme.provider).chain(unsecured).collect();
-        Ok(Self {
-            all,
-            upstreams: upstreams.by_name,
-            scheme_record,
-            main_sections: sections(&schemes, &requirements, &BTreeSet::new()),
-            complete_sections: sections(&schemes, &requirements, &existing),
-        })
+        let upstreams = upstreams.by_name;
+        Ok(Self { all, operations, upstreams, schemes, scheme_record, requirements })
     }
 
-    /// A complete configuration, without the upstreams that the main file has.
+    /// The `providers` and `requirements` to add to the main file.
+    pub(crate) fn main_sections(&self) -> String {
+        sections(&self.schemes, &self.requirements, &BTreeSet::new())
+    }
+
+    /// A complete configuration, with a stand-in for each provider that the main file has already,
+    /// and without its upstreams.
     pub(crate) fn to_config(&self) -> String {
+        let mut existing: BTreeSet<_> = self.schemes.values().map(|it| &it.provider).collect();
+        existing.extend(self.all.iter().filter_map(|route| route.access.auth.as_ref()));
+        existing.retain(|name| !["none", "deny"].contains(&name.as_str()));
+        let sections = sections(&self.schemes, &self.requirements, &existing);
         let upstreams = self.upstreams.iter().map(|(name, it)| (&**name, Some(it.clone())));
-        let mut text =
-            format!("{}upstreams: {}\nroutes:\n", self.complete_sections, Node::map(upstreams));
+        let mut text = format!("{sections}upstreams: {}\nroutes:\n", Node::map(upstreams));
         for route in &self.all {
             let upstream = route.upstream.clone().filter(|name| self.upstreams.contains_key(name));
             text.push_str(&format!("- {}\n", Route { upstream, ..route.clone() }.to_node()));
@@ -107,6 +108,44 @@ impl Routes {
 }
 
 impl Route {
+    /// Sets the access to what a document's security demands.
+    pub(crate) fn guard(
+        &mut self,
+        demand: &Demand,
+        schemes: &Schemes,
+        requirements: &mut Requirements,
+        notes: &mut Vec<String>,
+    ) {
+        let mut differences = Differences::default();
+        self.security = demand.security();
+        self.access = Access::new(demand, schemes, requirements, &mut differences);
+        self.shortfall = self.shortfall.take().or(differences.shortfall);
+        if differences.shares_credential {
+            let note = "combined schemes have the same provider, so one credential meets them all";
+            note_once(notes, format!("{}: {note}", self.target));
+        }
+    }
+
+    /// The keys to set, so that `written` has the hand-written guards that this route takes over.
+    /// None is removed, because the file does not record which the import has copied.
+    pub(crate) fn missing_guards(&self, written: &Node) -> Vec<(&'static str, Option<Node>)> {
+        let mut changes = Vec::new();
+        let own = written.get("limits").map_or(&[][..], Node::items);
+        let mut limits = own.to_vec();
+        for limit in &self.limits {
+            if !limits.contains(limit) {
+                limits.push(limit.clone());
+            }
+        }
+        if limits.len() > own.len() {
+            changes.push(("limits", Some(Node::list(limits))));
+        }
+        if self.allow_from.is_some() && written.get("allow_from") != self.allow_from.as_ref() {
+            changes.push(("allow_from", self.allow_from.clone()));
+        }
+        changes
+    }
+
     pub(crate) fn to_node(&self) -> Node {
         let start = [("id", Some(Node::text(&self.id))), ("match", Some(self.target.to_match()))];
         let upstream = ("upstream", self.upstream.as_deref().map(Node::text));
@@ -135,12 +174,12 @@ impl Route {
             None => (Security::Required, "security"),
         };
         Some(Self {
-            id: String::new(),
             operation_id: record.str_at("operation").map(str::to_owned),
             target: Target::from_match(record.get("match")?)?,
             security,
             access: Access::read(record, auth_key),
             upstream: record.str_at("to").map(str::to_owned),
+            ..Self::default()
         })
     }
 }
@@ -189,29 +228,8 @@ pub(crate) fn check_size(bytes: usize, at: &Node) -> Result<(), Issue> {
     Err(at.error(message, "split the document, and import each part into its own file"))
 }
 
-/// Two operations for the same requests share a route, if they agree on it.
-fn check_twin(
-    first: &Route,
-    earlier: &Operation,
-    route: &Route,
-    operation: &Operation,
-    notes: &mut Vec<String>,
-) -> Result<(), Issue> {
-    if (&first.access, &first.upstream) != (&route.access, &route.upstream) {
-        let message = format!(
-            "{} {} has the same requests as the earlier {}, but another security or server",
-            route.target.method, operation.shown_path, earlier.shown_path
-        );
-        let help = "merge the two operations, or change a path by more than its slashes and the \
-                    names of its parameters";
-        return Err(operation.node.error(message, help));
-    }
-    note_once(notes, format!("several operations share the route of {}", first.target));
-    Ok(())
-}
-
 /// The API's name keeps the routes of two documents apart.
-fn assign_ids(routes: &mut [Route], api: &str) {
+pub(crate) fn assign_ids(routes: &mut [Route], api: &str) {
     let mut counts = BTreeMap::<_, usize>::new();
     for route in routes.iter_mut() {
         let name = route.operation_id.as_deref().map(slug).filter(|name| !name.is_empty());
@@ -221,26 +239,6 @@ fn assign_ids(routes: &mut [Route], api: &str) {
     }
     for route in routes.iter_mut().filter(|route| counts.get(&route.id) > Some(&1)) {
         route.id = with_hash(&route.id, &route.target.shape().to_string());
-    }
-}
-
-/// Two `api_key` providers that find the same key count as two credentials.
-fn note_shared_locations(schemes: &Schemes, requirements: &Requirements, notes: &mut Vec<String>) {
-    let location = |name: &Node| {
-        let scheme = schemes.values().find(|scheme| scheme.provider == name.as_str())?;
-        scheme.suggestion.as_ref()?.settings.get("api_key")
-    };
-    for names in requirements.values().filter_map(|it| it.get("any")).map(Node::items) {
-        for (at, name) in names.iter().enumerate().filter(|(_, name)| location(name).is_some()) {
-            if let Some(other) = names[..at].iter().find(|other| location(other) == location(name))
-            {
-                let note = format!(
-                    "`{other}` and `{name}` read the same credential, so the routes that take both \
-                     reject it; give both schemes one provider with `--provider`"
-                );
-                note_once(notes, note);
-            }
-        }
     }
 }
 
@@ -254,7 +252,7 @@ fn sections(
         providers.insert(*name, " {api_key: {}}".to_owned());
     }
     for scheme in schemes.values() {
-        let Some(Suggestion { settings, comment }) = &scheme.suggestion else { continue };
+        let Some(Suggestion { settings, comment, .. }) = &scheme.suggestion else { continue };
         for (kind, value) in settings.entries() {
             providers.insert(&scheme.provider, format!("    # {comment}\n    {kind}: {value}"));
         }

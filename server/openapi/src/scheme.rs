@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use tollgate_config::{Issue, did_you_mean, excerpt};
 
 use crate::document::Document;
+use crate::google;
 use crate::names::{fit, is_name, slug, with_hash};
 use crate::node::Node;
 use crate::note_once;
 use crate::operation::Operation;
 use crate::options::Settings;
 use crate::scheme_record::{SchemeRecord, definition, is_jwt};
+use crate::security::SchemeUse;
 
 /// As many as a configuration may have providers.
 const SCHEMES_MAX: usize = 64;
@@ -37,6 +39,15 @@ pub(crate) struct Scheme {
 pub(crate) struct Suggestion {
     pub(crate) settings: Node,
     pub(crate) comment: &'static str,
+    /// What the settings assume of the credentials, where the document does not say it.
+    guess: Option<&'static str>,
+}
+
+impl Scheme {
+    /// The section `api_key` of the suggested provider, which says where the key is.
+    pub(crate) fn key_location(&self) -> Option<&Node> {
+        self.suggestion.as_ref()?.settings.get("api_key")
+    }
 }
 
 pub(crate) fn read_all(
@@ -46,42 +57,49 @@ pub(crate) fn read_all(
     record: &mut SchemeRecord,
     notes: &mut Vec<String>,
 ) -> Result<Schemes, Issue> {
-    let uses = operations.iter().flat_map(|operation| operation.security.iter().flatten());
+    let uses = operations.iter().flat_map(|operation| operation.demand.uses());
     let mut used = BTreeMap::new();
-    for name in uses.map(|it| &it.name) {
-        used.entry(name.as_str()).or_insert(name);
+    for one in uses {
+        let name = &one.name;
+        used.entry(name.as_str()).or_insert(one);
         if used.len() > SCHEMES_MAX {
             let message = format!("the operations use more than {SCHEMES_MAX} security schemes");
             return Err(name.error(message, "merge some of them"));
         }
     }
     check_flags(&used, settings, &document.root.source)?;
-    let declared = declarations(document)?;
+    let declared = document.schemes()?;
     let mut schemes = Schemes::new();
-    for (text, name) in &used {
+    for (text, SchemeUse { name, definition, .. }) in &used {
         let chosen = settings.all.providers.get(*text);
         let own_name = own_name(text, &used, &settings.name);
         let provider = chosen.unwrap_or(&own_name).clone();
-        let node = declared.get(text).map(|it| document.resolve(it, "a security scheme"));
-        let node = node.transpose()?;
+        let node = definition.as_ref().or(declared.get(text));
+        let node = node.map(|it| document.resolve(it, "a security scheme")).transpose()?;
         let suggestion = match &node {
+            Some(node) if node.get("x-google-issuer").is_some() => {
+                suggest_for_google(text, node, &document.root, notes)
+            }
             Some(node) => suggest(node, &provider)?,
             None if chosen.is_some() => None,
             None => {
                 let message = format!("the security scheme `{}` is not declared", excerpt(text));
-                let help = "add it to `components.securitySchemes`, and check that the file is \
-                            complete; or pass `--provider SCHEME=PROVIDER`";
+                let help = "declare it, and check that the file is complete; or pass `--provider \
+                            SCHEME=PROVIDER`";
                 return Err(name.error(message, help));
             }
         };
-        if suggestion.is_none() && chosen.is_none() {
-            let note = format!(
-                "Tollgate cannot verify the scheme `{}`, so the routes deny its callers; to use a \
-                 provider of yours, pass `--provider SCHEME=PROVIDER`",
-                excerpt(text)
-            );
-            note_once(notes, note);
-            continue;
+        if chosen.is_none() {
+            // The routes report a scheme that nothing verifies.
+            let Some(suggestion) = &suggestion else { continue };
+            if let Some(guess) = suggestion.guess {
+                let name = excerpt(text);
+                let note = format!(
+                    "guessed that the tokens of `{name}` are {guess}; `--provider {name}=PROVIDER` \
+                     overrides this"
+                );
+                note_once(notes, note);
+            }
         }
         let is_key = suggestion.as_ref().is_some_and(|it| it.settings.get("api_key").is_some());
         let mut scheme = Scheme { own_name, provider, suggestion, is_key, needs_own_scope: false };
@@ -96,19 +114,8 @@ pub(crate) fn read_all(
     Ok(schemes)
 }
 
-fn declarations(document: &mut Document<'_>) -> Result<Node, Issue> {
-    let mut node = document.root.clone();
-    for key in ["components", "securitySchemes"] {
-        let Some(inner) = node.get(key).filter(|it| !it.is_null()) else {
-            return Ok(Node::default());
-        };
-        node = document.resolve(inner, &format!("`{key}`"))?;
-    }
-    Ok(node)
-}
-
 fn check_flags(
-    used: &BTreeMap<&str, &Node>,
+    used: &BTreeMap<&str, &SchemeUse>,
     settings: &Settings<'_>,
     source: &str,
 ) -> Result<(), Issue> {
@@ -131,7 +138,7 @@ fn check_flags(
 }
 
 /// The name of a scheme's provider and scope, which no other scheme gets by accident.
-fn own_name(scheme: &str, used: &BTreeMap<&str, &Node>, api: &str) -> String {
+fn own_name(scheme: &str, used: &BTreeMap<&str, &SchemeUse>, api: &str) -> String {
     let own = slug(scheme);
     let is_taken = used.keys().any(|other| *other != scheme && slug(other) == own);
     let name = format!("{api}.{own}");
@@ -187,16 +194,23 @@ fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
         let entries = [("header", "authorization"), ("scheme", name)];
         key(Node::map(entries.map(|(key, value)| (key, Some(Node::text(value))))))
     };
-    let jwt =
-        (jwt_provider(provider, None), "set both variables, or write the values of your tokens");
+    let jwt = (jwt_provider(provider), "set both variables, or write the values of your tokens");
+    let basic = (authorization("Basic"), "the password is an API key; the user is ignored");
+    let mut guess = None;
     let (settings, comment) = match field("type")? {
-        "oauth2" | "openIdConnect" => jwt,
+        "oauth2" | "openIdConnect" => {
+            guess = Some("JWTs");
+            jwt
+        }
+        // Swagger 2.0 has this type instead of `http`.
+        "basic" => basic,
         "http" => match &*field("scheme")?.to_ascii_lowercase() {
             "bearer" if is_jwt(scheme) => jwt,
             "bearer" => {
+                guess = Some("API keys");
                 (authorization("Bearer"), "API keys; for an issuer's tokens, pass `--provider`")
             }
-            "basic" => (authorization("Basic"), "the password is an API key; the user is ignored"),
+            "basic" => basic,
             _ => return Ok(None),
         },
         "apiKey" => match (field("in")?, field("name")?) {
@@ -215,10 +229,29 @@ fn suggest(scheme: &Node, provider: &str) -> Result<Option<Suggestion>, Issue> {
         ),
         _ => return invalid("type", "`apiKey`, `http`, `mutualTLS`, `oauth2` or `openIdConnect`"),
     };
-    Ok(Some(Suggestion { settings, comment }))
+    Ok(Some(Suggestion { settings, comment, guess }))
 }
 
-fn jwt_provider(name: &str, claims: Option<Node>) -> Node {
+fn suggest_for_google(
+    name: &str,
+    scheme: &Node,
+    root: &Node,
+    notes: &mut Vec<String>,
+) -> Option<Suggestion> {
+    match google::jwt(scheme, root.str_at("host")) {
+        Ok(jwt) => Some(Suggestion {
+            settings: Node::map([("jwt", Some(jwt))]),
+            comment: "accepts the same tokens as ESPv2",
+            guess: None,
+        }),
+        Err(cause) => {
+            note_once(notes, format!("cannot convert the scheme `{}`: {cause}", excerpt(name)));
+            None
+        }
+    }
+}
+
+fn jwt_provider(name: &str) -> Node {
     let variable = |suffix: &str| {
         let name = name.to_ascii_uppercase().replace(['-', '.'], "_");
         let start = if name.starts_with(|it: char| it.is_ascii_digit()) { "_" } else { "" };
@@ -227,7 +260,6 @@ fn jwt_provider(name: &str, claims: Option<Node>) -> Node {
     let jwt = Node::map([
         ("issuer", Some(Node::text(&variable("ISSUER")))),
         ("audiences", Some(Node::texts(&[variable("AUDIENCE")]))),
-        ("claims", claims),
     ]);
     Node::map([("jwt", Some(jwt))])
 }
@@ -239,17 +271,23 @@ fn separate_names(schemes: &mut Schemes) {
         return;
     }
     let shares_users = schemes.values().filter(|scheme| !scheme.is_key).count() > 1;
+    let mut by_issuer = BTreeMap::new();
     for Scheme { provider, suggestion, .. } in schemes.values_mut() {
         if let Some(suggestion) = suggestion
-            && suggestion.settings.get("jwt").is_some()
+            && let Some(jwt) = suggestion.settings.get("jwt")
         {
             // Names have at most as many bytes as prefixes.
             let prefix = Node::text(&format!("{provider:.63}:"));
+            let issuer = jwt.str_at("issuer").unwrap_or_default().to_owned();
+            let prefix = by_issuer.entry(issuer).or_insert(prefix).clone();
             let user_prefix = shares_users.then(|| prefix.clone());
             let claims = [("user_prefix", user_prefix), ("client_prefix", Some(prefix))];
-            suggestion.settings = jwt_provider(provider, Some(Node::map(claims)));
-            suggestion.comment =
-                "set both variables; providers of one issuer need the same prefixes";
+            if jwt.str_at("issuer").is_some_and(|issuer| issuer.starts_with("${")) {
+                suggestion.comment =
+                    "set both variables; providers of one issuer need the same prefixes";
+            }
+            let jwt = jwt.with(&[("claims", Some(Node::map(claims)))]);
+            suggestion.settings = Node::map([("jwt", Some(jwt))]);
         }
     }
 }
@@ -268,7 +306,7 @@ fn separate_keys(
     };
     let all = keys(&mut schemes.keys().map(String::as_str));
     for operation in operations {
-        let own = keys(&mut operation.security.iter().flatten().map(|it| it.name.as_str()));
+        let own = keys(&mut operation.demand.uses().map(|it| it.name.as_str()));
         if own != all {
             record.separate.extend(own);
         }

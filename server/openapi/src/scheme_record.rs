@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::google;
 use crate::node::Node;
 
 /// Schemes are listed by their own names, such as `shop.admin-key`.
@@ -38,6 +39,10 @@ impl SchemeRecord {
 /// The parts of a scheme on which its provider depends.
 pub(crate) fn definition(scheme: &Node) -> String {
     let text = |key| scheme.str_at(key).unwrap_or_default();
+    if scheme.get("x-google-issuer").is_some() {
+        let values = google::KEYS.iter().filter_map(|key| scheme.get(key));
+        return values.map(Node::to_string).collect::<Vec<_>>().join(" ");
+    }
     let details = match (text("type"), text("in")) {
         ("apiKey", "header") => format!("header {}", text("name").to_ascii_lowercase()),
         ("apiKey", place) => format!("{place} {}", text("name")),
@@ -45,6 +50,8 @@ pub(crate) fn definition(scheme: &Node) -> String {
             let format = if is_jwt(scheme) { " JWT" } else { "" };
             text("scheme").to_ascii_lowercase() + format
         }
+        // The same scheme, as OpenAPI 3 writes it.
+        ("basic", _) => return "http basic".to_owned(),
         (kind, _) => return kind.to_owned(),
     };
     format!("{} {details}", text("type"))

@@ -1,4 +1,4 @@
-//! Reads `servers`: the path before each operation's own, and the host to forward to.
+//! Reads where an API is served: the paths before each operation's own, and the host to forward to.
 
 use tollgate_config::{Issue, excerpt};
 
@@ -6,20 +6,48 @@ use crate::node::Node;
 use crate::note_once;
 use crate::options::Options;
 use crate::origin::Origin;
+use crate::server_url::{Form, ServerUrl};
 
-/// Servers of one list that are compared with the first, and variables of one URL.
-const COMPARED_MAX: usize = 16;
+/// As many as a route may have paths. It also bounds the servers of a list that are read.
+const PATHS_MAX: usize = 64;
 
-/// The first entry of a `servers` list.
-#[derive(Clone, Debug, Default)]
+/// Variables of one URL.
+const VARIABLES_MAX: usize = 16;
+
+/// The host of the first entry of a `servers` list, with all paths that the list has on it.
+#[derive(Clone, Debug)]
 pub(crate) struct Server {
-    /// `None` for a relative URL.
+    /// `None` for a relative URL, and if `--upstream` replaces it.
     pub(crate) origin: Option<Origin>,
-    /// Empty, or with a slash only at its start.
-    pub(crate) path: String,
+    /// At least one. Each is empty, or starts with a slash.
+    pub(crate) paths: Vec<String>,
+}
+
+/// One entry of `servers`.
+struct Entry {
+    /// The URL with the default of each variable.
+    url: ServerUrl,
+    /// The URLs with the other values of the variables that change the path.
+    others: Vec<ServerUrl>,
+    /// Whether the path has a variable whose values the document does not list.
+    has_open_path: bool,
+}
+
+/// A variable in a server's URL.
+struct Variable<'a> {
+    /// The text between the previous variable and this one.
+    before: &'a str,
+    default: String,
+    /// The values of `enum`.
+    values: Vec<&'a str>,
 }
 
 impl Server {
+    /// The server of a document that names none.
+    pub(crate) fn unnamed(options: &Options) -> Self {
+        Self { origin: None, paths: vec![options.base_path.clone().unwrap_or_default()] }
+    }
+
     /// The server of a document, path or operation; `None` if it inherits one.
     pub(crate) fn read(
         owner: &Node,
@@ -27,71 +55,200 @@ impl Server {
         notes: &mut Vec<String>,
     ) -> Result<Option<Self>, Issue> {
         let Some(list) = owner.get("servers").filter(|it| !it.is_null()) else { return Ok(None) };
-        let [first, others @ ..] = list.expect_list("`servers`")? else { return Ok(None) };
-        let (url, has_choice) = expand(first)?;
-        let server = Self::parse(&url);
-        if options.upstream.is_none() && server.origin.is_none() && url.contains("//") {
-            let message =
-                format!("cannot forward to the server `{}`", excerpt(&without_user(&url)));
-            let help = "name your service with `--upstream http://HOST:PORT`";
-            return Err(first.error(message, help));
+        let [node, rest @ ..] = list.expect_list("`servers`")? else { return Ok(None) };
+        let first = Entry::read(node)?;
+        let mut server = Self::new(&first.url, node, options, notes)?;
+        let mut others = first.others;
+        let mut is_complete = !first.has_open_path && rest.len() < PATHS_MAX;
+        for other in rest.iter().take(PATHS_MAX) {
+            // A mistake in a server that the routes do not use must not stop the import.
+            let Ok(other) = Entry::read(other) else {
+                is_complete = false;
+                continue;
+            };
+            is_complete &= !other.has_open_path;
+            others.push(other.url);
+            others.extend(other.others);
         }
-        if options.base_path.is_some() {
-            return Ok(Some(server));
-        }
-        if server.path.contains(['{', '}']) {
-            let message = format!("`{}` has a variable without a default", excerpt(&server.path));
-            return Err(first.error(message, "add it to `variables`, or pass `--base-path`"));
-        }
-        let mut others = others.iter().take(COMPARED_MAX).filter_map(|it| expand(it).ok());
-        if has_choice || others.any(|(url, _)| Self::parse(&url).path != server.path) {
-            let path = if server.path.is_empty() { "/" } else { &server.path };
+        if let Some(origin) = &server.origin
+            && others.iter().any(|other| other.host != first.url.host)
+        {
             let note = format!(
-                "`servers` allows several paths, and the routes have only `{}`; choose another \
-                 with `--base-path`",
-                excerpt(path)
+                "guessed that your service is {origin}, the first of several `servers`; \
+                 `--upstream` overrides this"
             );
             note_once(notes, note);
+        }
+        if options.base_path.is_none() {
+            is_complete &= server.add_paths(&first.url, &others);
+            if !is_complete {
+                let note = format!(
+                    "guessed that the API is under {}, although `servers` allows other paths too; \
+                     `--base-path` overrides this",
+                    server.shown_paths()
+                );
+                note_once(notes, note);
+            }
         }
         Ok(Some(server))
     }
 
-    fn parse(url: &str) -> Self {
-        // Many documents write `api.example.com/v1`, which strictly is a relative path.
-        let first = url.split('/').next().unwrap_or_default();
-        let is_host = first == "localhost" || first.contains(['.', ':']) && !first.starts_with('.');
-        let rest = url.split_once("//").map(|(_, rest)| rest).or(is_host.then_some(url));
-        let path = rest.map_or(url, |rest| rest.find('/').map_or("", |at| &rest[at..]));
-        let segments = path.split(['?', '#']).next().unwrap_or_default().split('/');
-        let path = segments.filter(|it| !["", "."].contains(it)).flat_map(|it| ["/", it]).collect();
-        Self { origin: Origin::split(url).map(|(origin, _)| origin), path }
+    /// The server of a Swagger 2.0 document, with the `schemes` of `owner`.
+    pub(crate) fn read_swagger(
+        root: &Node,
+        owner: &Node,
+        options: &Options,
+        notes: &mut Vec<String>,
+    ) -> Result<Self, Issue> {
+        let text = |key: &str| match root.get(key) {
+            Some(value) if !value.is_null() => value.expect_str(&format!("`{key}`")),
+            _ => Ok(""),
+        };
+        let path = text("basePath")?.trim().trim_start_matches('/');
+        let host = text("host")?.trim();
+        let schemes = owner.strings_at("schemes");
+        let known = ["https", "http", "wss", "ws"];
+        let scheme = known.into_iter().find(|it| schemes.iter().any(|own| own == it));
+        let url = match scheme {
+            _ if host.is_empty() => format!("/{path}"),
+            // The specification forbids a scheme in `host`, but documents have one.
+            _ if host.contains("://") => format!("{host}/{path}"),
+            Some(scheme) => format!("{scheme}://{host}/{path}"),
+            None => format!("//{host}/{path}"),
+        };
+        let node = root.get("host").or(root.get("basePath")).unwrap_or(root);
+        Self::new(&ServerUrl::parse(&url), node, options, notes)
+    }
+
+    fn new(
+        url: &ServerUrl,
+        node: &Node,
+        options: &Options,
+        notes: &mut Vec<String>,
+    ) -> Result<Self, Issue> {
+        let mut server = Self::unnamed(options);
+        let shown = excerpt(&url.shown);
+        if options.upstream.is_none() && matches!(url.form, Form::Absolute | Form::NoScheme) {
+            let Some(origin) = &url.origin else {
+                let help = "name your service with `--upstream http://HOST:PORT`";
+                return Err(node.error(format!("cannot forward to the server `{shown}`"), help));
+            };
+            if url.form == Form::NoScheme {
+                let note = format!(
+                    "guessed {origin} for a server without a scheme; `--upstream` overrides this"
+                );
+                note_once(notes, note);
+            }
+            server.origin = Some(origin.clone());
+        }
+        if options.base_path.is_some() {
+            return Ok(server);
+        }
+        if url.has_variable_in_path() {
+            let message = format!("`{}` has a variable without a default", excerpt(&url.path));
+            return Err(node.error(message, "add it to `variables`, or pass `--base-path`"));
+        }
+        server.paths = vec![url.path.clone()];
+        let reason = match url.form {
+            Form::Relative => "is relative to the document's own URL, which is unknown",
+            Form::BareHost => "seems to start with a host",
+            Form::Absolute | Form::NoScheme | Form::Rooted => return Ok(server),
+        };
+        let note = format!(
+            "guessed that the API is under {}, because the server `{shown}` {reason}; \
+             `--base-path` overrides this",
+            server.shown_paths()
+        );
+        note_once(notes, note);
+        Ok(server)
+    }
+
+    /// Adds the paths on the host of `first`, and returns whether no path was left out. On this
+    /// host, the path of another one may belong to another service.
+    fn add_paths(&mut self, first: &ServerUrl, others: &[ServerUrl]) -> bool {
+        for other in others {
+            if other.host == first.host
+                && !other.has_variable_in_path()
+                && !self.paths.contains(&other.path)
+                && self.paths.len() < PATHS_MAX
+            {
+                self.paths.push(other.path.clone());
+            }
+        }
+        others.iter().all(|other| self.paths.contains(&other.path))
+    }
+
+    fn shown_paths(&self) -> String {
+        let show = |path: &String| format!("`/{}`", excerpt(path.trim_start_matches('/')));
+        self.paths.iter().map(show).collect::<Vec<_>>().join(", ")
     }
 }
 
-/// A server's URL with its variables' defaults, and whether other values would change its path.
-fn expand(server: &Node) -> Result<(String, bool), Issue> {
+impl Entry {
+    fn read(server: &Node) -> Result<Self, Issue> {
+        let (variables, end) = read_variables(server)?;
+        let expand = |values: &[&str]| {
+            let mut url = String::new();
+            for (variable, value) in variables.iter().zip(values) {
+                url.extend([variable.before, *value]);
+            }
+            ServerUrl::parse(&(url + end))
+        };
+        let defaults: Vec<_> = variables.iter().map(|it| &*it.default).collect();
+        let url = expand(&defaults);
+        let mut has_open_path = false;
+        let mut combinations = vec![defaults.clone()];
+        for (at, variable) in variables.iter().enumerate() {
+            let changes_path = |value: &str| {
+                let mut values: Vec<&str> = defaults.clone();
+                values[at] = value;
+                expand(&values).path != url.path
+            };
+            if variable.values.is_empty() {
+                has_open_path |= changes_path(&format!("{}0", variable.default));
+            }
+            let earlier = combinations.len();
+            for value in variable.values.iter().filter(|value| changes_path(value)) {
+                for index in 0..earlier {
+                    if combinations.len() == PATHS_MAX {
+                        has_open_path = true;
+                        break;
+                    }
+                    let mut values = combinations[index].clone();
+                    values[at] = *value;
+                    combinations.push(values);
+                }
+            }
+        }
+        let others = combinations[1..].iter().map(|values| expand(values)).collect();
+        Ok(Self { url, others, has_open_path })
+    }
+}
+
+/// The variables of a server's URL, and the text after the last. One without a value stays as it
+/// is written, because a flag may replace that part of the URL.
+fn read_variables(server: &Node) -> Result<(Vec<Variable<'_>>, &str), Issue> {
     server.expect_map("a server")?;
     let url =
         server.get("url").ok_or_else(|| server.error("the server has no `url`", "add one"))?;
     let mut rest = url.expect_str("a server's `url`")?.trim();
-    let (mut expanded, mut has_choice) = (String::new(), false);
-    for _ in 0..COMPARED_MAX {
-        let Some((text, after)) = rest.split_once('{') else { break };
-        let Some((name, after)) = after.split_once('}') else { break };
-        expanded.push_str(text);
-        let variable = server.get("variables").and_then(|variables| variables.get(name));
-        let values = variable.and_then(|it| it.get("enum")).map_or(0, |it| it.items().len());
-        has_choice |= values > 1 && !Server::parse(&format!("{expanded}x")).path.is_empty();
-        match variable.and_then(|variable| variable.get("default")) {
-            Some(default) => expanded.push_str(default.expect_str("a variable's `default`")?),
-            None => expanded.extend(["{", name, "}"]),
+    let mut variables = Vec::new();
+    while variables.len() < VARIABLES_MAX
+        && let Some((before, after)) = rest.split_once('{')
+        && let Some((name, after)) = after.split_once('}')
+    {
+        let declared = server.get("variables").and_then(|variables| variables.get(name));
+        let listed = declared.and_then(|it| it.get("enum")).map_or(&[][..], Node::items);
+        let mut values = Vec::new();
+        for value in listed.iter().take(PATHS_MAX + 1) {
+            values.push(value.expect_str("a value of `enum`")?);
         }
+        let default = match declared.and_then(|it| it.get("default")).or(listed.first()) {
+            Some(default) => default.expect_str("a variable's `default`")?.to_owned(),
+            None => format!("{{{name}}}"),
+        };
+        variables.push(Variable { before, default, values });
         rest = after;
     }
-    Ok((expanded + rest, has_choice))
-}
-
-/// Hides a password.
-fn without_user(url: &str) -> String {
-    url.rsplit_once('@').map_or(url.to_owned(), |(_, rest)| format!("…@{rest}"))
+    Ok((variables, rest))
 }

@@ -7,12 +7,15 @@ use percent_encoding::percent_decode_str;
 use tollgate_core::route::PathPattern;
 
 use crate::node::Node;
+use crate::segment::Segment;
 
 /// A method, a path pattern and conditions on the query.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Target {
     pub(crate) method: String,
     pub(crate) path: String,
+    /// The path under the server's further base paths.
+    pub(crate) other_paths: Vec<String>,
     pub(crate) query: BTreeMap<String, String>,
 }
 
@@ -28,60 +31,86 @@ pub fn parse_base_path(text: &str) -> Result<String, String> {
 impl Target {
     /// Converts a path template. Documents also put a query or a fragment into it, to describe one
     /// path twice.
-    pub(crate) fn new(method: &str, template: &str) -> Result<Self, String> {
+    pub(crate) fn new(method: &str, bases: &[String], template: &str) -> Result<Self, String> {
         // `{?a,b}` is RFC 6570's form for optional parameters.
         let template = template.split('#').next().and_then(|it| it.split("{?").next());
         let template = template.unwrap_or_default();
         let (path, query) = template.split_once('?').unwrap_or((template, ""));
-        let segments: Vec<_> = path.split('/').filter(|it| !it.is_empty()).collect();
-        if segments.iter().any(|segment| [".", ".."].contains(segment)) {
-            return Err("it has a `.` or `..` segment".to_owned());
+        let mut paths = Vec::new();
+        for base in bases {
+            paths.push(path_pattern(&format!("{base}{path}"))?);
         }
-        let (mut pattern, mut names) = (String::new(), Vec::new());
-        for segment in &segments {
-            pattern.push('/');
-            push_segment(&mut pattern, segment, &mut names)?;
-        }
-        // AWS writes `{proxy+}` for one or more segments, and others `{*rest}` or `{rest*}`.
-        let name = segments.last().and_then(|last| last.strip_prefix('{')?.strip_suffix('}'));
-        if name.is_some_and(|name| name.starts_with('*') || name.ends_with(['+', '*'])) {
-            pattern.push_str("/*");
-        }
-        let pattern = PathPattern::parse(if pattern.is_empty() { "/" } else { &pattern });
-        let path = pattern.map_err(|error| error.to_string())?.to_string();
         let query = query.split('&').filter(|pair| !pair.is_empty()).map(condition).collect();
-        Ok(Self { method: method.to_ascii_uppercase(), path, query })
+        Self::with_paths(method.to_owned(), paths, query).ok_or("it has no server".to_owned())
     }
 
-    /// Reads a `match` that has one method and one path, and ignores its other conditions.
+    /// Reads a `match` that has one method, and ignores the conditions that a target lacks.
     pub(crate) fn from_match(matches: &Node) -> Option<Self> {
         let [method] = <[String; 1]>::try_from(matches.strings_at("methods")).ok()?;
-        let path = PathPattern::parse(matches.str_at("path")?).ok()?.to_string();
+        let mut paths = Vec::new();
+        for path in matches.strings_at("path") {
+            paths.push(PathPattern::parse(&path).ok()?.to_string());
+        }
         let query = matches.get("query").map_or(&[][..], Node::entries).iter();
         let query = query.map(|(name, it)| (name.as_str().to_owned(), it.as_str().to_owned()));
-        Some(Self { method, path, query: query.collect() })
+        Self::with_paths(method, paths, query.collect())
+    }
+
+    fn with_paths(
+        method: String,
+        paths: Vec<String>,
+        query: BTreeMap<String, String>,
+    ) -> Option<Self> {
+        let mut paths = paths.into_iter();
+        Some(Self { method, path: paths.next()?, other_paths: paths.collect(), query })
     }
 
     pub(crate) fn to_match(&self) -> Node {
         let query = self.query.iter().map(|(name, value)| (&**name, Some(Node::text(value))));
         Node::map([
             ("methods", Some(Node::texts(&[&self.method]))),
-            ("path", Some(Node::text(&self.path))),
+            ("path", Some(self.path_node())),
             ("query", (!self.query.is_empty()).then(|| Node::map(query))),
         ])
     }
 
-    /// The same without the parameters' names, so that equal shapes match the same requests.
+    /// The value of `match.path`.
+    pub(crate) fn path_node(&self) -> Node {
+        if self.other_paths.is_empty() {
+            return Node::text(&self.path);
+        }
+        Node::list(self.each().map(|target| Node::text(&target.path)))
+    }
+
+    /// A target for each of the paths.
+    pub(crate) fn each(&self) -> impl Iterator<Item = Self> {
+        [&self.path].into_iter().chain(&self.other_paths).map(|path| Self {
+            method: self.method.clone(),
+            path: path.clone(),
+            other_paths: Vec::new(),
+            query: self.query.clone(),
+        })
+    }
+
+    /// The first path without the parameters' names, so that equal shapes match the same requests.
     pub(crate) fn shape(&self) -> Self {
-        let erase = |segment: &str| match segment.strip_prefix(':') {
-            Some(name) => format!(":{}", name.find('(').map_or("", |at| &name[at..])),
-            None => {
-                let texts: Vec<_> = segment.split(['{', '}']).step_by(2).collect();
-                texts.join("{}")
-            }
-        };
+        Self { query: self.query.clone(), ..self.path_shape() }
+    }
+
+    /// The shape without the conditions on the query.
+    pub(crate) fn path_shape(&self) -> Self {
+        let erase = |segment| Segment::parse(segment).renamed(&mut |_| String::new());
         let segments: Vec<_> = self.path.split('/').map(erase).collect();
-        Self { path: segments.join("/"), ..self.clone() }
+        Self { method: self.method.clone(), path: segments.join("/"), ..Self::default() }
+    }
+
+    /// Whether a request of this target's route can have the query that `other` needs. A route
+    /// without conditions never gets one, because the route of `other` comes first.
+    pub(crate) fn may_have_query(&self, other: &Self) -> bool {
+        let contradicts = |(name, own): (&String, &String)| {
+            other.query.get(name).is_some_and(|value| value != own && value != "*" && own != "*")
+        };
+        !self.query.is_empty() && !self.query.iter().any(contradicts)
     }
 }
 
@@ -93,6 +122,28 @@ impl fmt::Display for Target {
         }
         Ok(())
     }
+}
+
+fn path_pattern(template: &str) -> Result<String, String> {
+    let segments: Vec<_> = template.split('/').filter(|it| !it.is_empty()).collect();
+    if segments.iter().any(|segment| [".", ".."].contains(segment)) {
+        return Err("it has a `.` or `..` segment".to_owned());
+    }
+    let mut pattern = String::new();
+    let mut names = Vec::new();
+    for segment in &segments {
+        pattern.push('/');
+        push_segment(&mut pattern, segment, &mut names)?;
+    }
+    // AWS writes `{proxy+}` for one or more segments, Google `{name=**}`, and others `{*rest}` or
+    // `{rest*}`.
+    let name = segments.last().and_then(|last| last.strip_prefix('{')?.strip_suffix('}'));
+    if name.is_some_and(|it| it.starts_with('*') || it.ends_with(['+', '*']) && !it.ends_with("=*"))
+    {
+        pattern.push_str("/*");
+    }
+    let pattern = PathPattern::parse(if pattern.is_empty() { "/" } else { &pattern });
+    Ok(pattern.map_err(|error| error.to_string())?.to_string())
 }
 
 fn push_segment(
@@ -125,13 +176,13 @@ fn push_literal(pattern: &mut String, text: &str) {
 }
 
 /// A valid name that differs from the earlier ones of its path.
-fn parameter_name(text: &str, names: &mut Vec<String>) -> String {
+pub(crate) fn parameter_name(text: &str, names: &mut Vec<String>) -> String {
     let name = text.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
     let mut name = name.trim_matches('_').to_owned();
     if !name.starts_with(|first: char| first.is_ascii_alphabetic()) {
         name.insert(0, 'p');
     }
-    if names.contains(&name) {
+    while names.contains(&name) {
         name = format!("{name}_{}", names.len() + 1);
     }
     names.push(name.clone());

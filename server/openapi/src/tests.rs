@@ -27,6 +27,7 @@ pub(crate) fn try_import(text: &[u8], into: &str, options: &Options) -> Result<I
     let read = |path: &Path| match path.to_str() {
         Some("spec/paths/a.yaml") => Ok(b"get: {$ref: '../shared.json#/a~1b/0'}".to_vec()),
         Some("spec/shared.json") => Ok(br#"{"a/b": [{"security": [{"key": []}]}]}"#.to_vec()),
+        Some("spec/keys.yaml") => Ok(b"own: {type: apiKey, in: query, name: key}".to_vec()),
         Some("spec/loop.yaml") => Ok(b"$ref: ./x/../loop.yaml".to_vec()),
         _ => Err(ErrorKind::NotFound.into()),
     };
@@ -34,7 +35,7 @@ pub(crate) fn try_import(text: &[u8], into: &str, options: &Options) -> Result<I
     import(File { name: "spec/openapi.yaml", bytes: text }, into, options, &read)
 }
 
-fn imported(paths: &str) -> Imported {
+pub(crate) fn imported(paths: &str) -> Imported {
     try_import(document(paths).as_bytes(), "", &Options::default()).unwrap()
 }
 
@@ -70,6 +71,8 @@ fn templates_become_path_patterns() {
         ("/files/{proxy+}", "/files/:proxy/*", "-"),
         ("/t/{*rest}", "/t/:rest/*", "-"),
         ("/t/{rest*}", "/t/:rest/*", "-"),
+        ("/t/{rest=**}", "/t/:rest/*", "-"),
+        ("/t/{one=*}", "/t/:one", "-"),
         ("/a/*/:b/[c]/é 5%", "/a/%2A/%3Ab/%5Bc%5D/%C3%A9%205%25", "-"),
         ("/${env:HOME}", "/%24{env_HOME}", "-"),
         ("/a?beta=true&acl&id={id}#x", "/a", r#"{acl: "*", beta: "true", id: "*"}"#),
@@ -117,7 +120,7 @@ fn nearest_server_gives_path_and_upstream() {
 servers:
 - url: 'https://{host}:{port}/{base}/'
   variables: {host: {default: a.example}, port: {default: 8443}, base: {default: /v1}}
-- url: https://a.example/v2";
+- url: https://b.example/v2";
     let found = imported(paths);
     assert_eq!(column(&found, "match.path"), ["/v1/a", "/v1/a", "/relative/b", "/b"]);
     assert_eq!(column(&found, "upstream")[..3], ["api", "api", "-"]);
@@ -144,6 +147,8 @@ fn security_becomes_auth_scopes_and_policy() {
             "-",
             "P 'api.basic' && 'api.basic' in S || P 'api.user' && 'api.user' in S",
         ),
+        // Two providers would find one key twice.
+        ("[{User: []}, {Admin: []}]", "api.admin", "-", "'api.admin' in S || 'api.user' in S"),
         ("[{mtls: []}]", "api.mtls", "-", "-"),
         ("[{digest: []}]", "deny", "-", "-"),
         ("[{digest: [], key: []}, {oauth: []}]", "api.oauth", "-", "-"),
@@ -175,6 +180,8 @@ fn security_becomes_auth_scopes_and_policy() {
         let allow = allow.replace('S', "identity.scopes").replace('P', "identity.provider ==");
         let keys = ["auth", "scopes", "allow"].map(|key| column(&found, key).concat());
         assert_eq!(keys, [auth, scopes, &allow], "{security}");
+        let is_stricter = security.contains("digest") || security.contains("[a], key");
+        assert_eq!(found.shortfalls.len(), usize::from(is_stricter), "{security}");
         assert_eq!(found.open.len(), usize::from(security.starts_with("[{},")), "{security}");
     }
 }
@@ -191,7 +198,9 @@ fn combined_schemes_keep_their_own_scopes() {
         assert!(found.main_sections.contains(&entry), "{}", found.main_sections);
     }
     let found = imported("/a: {get: {security: [{oauth: [a], oidc: []}, {oauth: [], oidc: [b]}]}}");
-    assert!(found.notes.concat().contains("the scopes of both"));
+    assert_eq!(found.shortfalls.len(), 1);
+    let found = imported("/a: {get: {security: [{key: [], oidc: [a]}, {key: [], oidc: [b]}]}}");
+    assert!(found.shortfalls.is_empty(), "{:?}", found.shortfalls);
 }
 
 #[test]
@@ -284,14 +293,12 @@ fn mistakes_are_reported_with_their_line() {
         ("/a: {get: {servers: [{url: 'https://u:secret@a'}]}}", "`…@a`"),
         ("/a: {get: {servers: [{url: '/{v}'}]}}", "default"),
         ("/a/../b: {get: {}}", "`..`"),
-        ("{'/{a}': {get: {}}, '/{b}': {get: {security: [{key: []}]}}}", "same requests"),
-        ("{/a: {get: {}}, /a/: {get: {security: [{key: []}]}}}", "`/a/` has the same requests"),
     ] {
         let issue = error(document(paths).as_bytes());
         assert!(issue.line == 3 && issue.message.contains(word), "{paths}: {issue}");
     }
-    assert!(error(b"swagger: '2.0'").message.contains("Swagger"));
-    assert!(error(b"openapi: 3.2.0").message.contains("3.2.0"));
+    assert!(error(b"swagger: '1.2'").message.contains("1.2"));
+    assert!(error(b"openapi: 3.3.0").message.contains("3.3.0"));
     assert!(imported("/a: {get: {Security: []}, GET: {}}").notes.concat().contains("`GET`"));
 }
 

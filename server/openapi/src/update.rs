@@ -5,10 +5,11 @@
 
 use tollgate_config::Issue;
 
-use crate::access::{Access, Security};
+use crate::access::Access;
 use crate::node::Node;
 use crate::options::Settings;
 use crate::route::Route;
+use crate::security::Security;
 use crate::target::Target;
 
 /// The keys that replace `upstream`.
@@ -30,7 +31,7 @@ impl Update {
         notes: &mut Vec<String>,
     ) -> Result<Self, Issue> {
         let (mut record, mut changes) = (new.clone(), Vec::new());
-        if last.target.shape() == new.target.shape() {
+        if last.target.each().map(|it| it.shape()).eq(new.target.each().map(|it| it.shape())) {
             // Limits and rewrites may use the parameters' old names.
             record.target = last.target.clone();
         } else {
@@ -55,6 +56,7 @@ impl Update {
         };
         let entries = access.entries("auth").into_iter().zip(current.entries("auth"));
         changes.extend(entries.filter(|(new, old)| new != old).map(|(new, _)| new));
+        changes.extend(new.missing_guards(node));
         let id = node.str_at("id").unwrap_or_default();
         if let (Some(old), Some(new)) = (&last.operation_id, &new.operation_id)
             && old != new
@@ -83,13 +85,15 @@ impl Update {
 fn moved_match(node: &Node, last: &Target, new: &Target) -> Result<Node, Issue> {
     let matches = node.get("match").cloned().unwrap_or_default();
     let mut changes = Vec::new();
-    if last.path != new.path {
-        if ![&last.path, &new.path].iter().any(|it| matches.str_at("path") == Some(it)) {
+    let last_path = last.path_node();
+    let new_path = new.path_node();
+    if last_path != new_path {
+        if ![&last_path, &new_path].into_iter().any(|it| matches.get("path") == Some(it)) {
             let message = format!("the operation moved to {new}, but this route's path is edited");
-            let help = format!("set `path` to `{}`, import again, and repeat your edit", new.path);
+            let help = format!("set `path` to `{new_path}`, import again, and repeat your edit");
             return Err(node.get("match").unwrap_or(node).error(message, help));
         }
-        changes.push(("path", Some(Node::text(&new.path))));
+        changes.push(("path", Some(new_path)));
     }
     let mut methods = matches.strings_at("methods");
     if last.method != new.method && !methods.is_empty() {

@@ -5,6 +5,7 @@ mod diagnostics;
 mod environment;
 mod include;
 mod openapi;
+mod openapi_routing;
 mod references;
 mod reload;
 mod xds;

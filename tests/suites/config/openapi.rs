@@ -192,6 +192,27 @@ fn second_import_keeps_the_limits() -> anyhow::Result<()> {
 }
 
 #[test]
+fn denied_operation_fails_the_import() -> anyhow::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let document = dir.path().join("openapi.yaml");
+    let routes = dir.path().join("shop.yaml");
+    let digest = SHOP
+        .replace("Customer: {type: http, scheme: bearer", "Customer: {type: http, scheme: digest");
+    fs::write(&document, digest)?;
+    let mut command = binary::command()?;
+    let output =
+        command.args(["import", "openapi"]).arg(&document).arg("--into").arg(&routes).output()?;
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8(output.stderr)?.contains("shop.get-order"));
+    assert!(String::from_utf8(output.stdout)?.contains("shop.staff"));
+    assert_eq!(read_tree(&routes)?["routes"][0]["auth"], "deny");
+
+    import(&document, &routes, &["--provider", "Customer=corp"])?;
+    assert_eq!(read_tree(&routes)?["routes"][0]["auth"], "corp");
+    Ok(())
+}
+
+#[test]
 fn file_outside_include_gets_a_warning() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let document = dir.path().join("openapi.yaml");

@@ -23,6 +23,9 @@ without security are listed and denied. The command also prints the providers
 and requirements that tollgate.yaml needs: to standard output with `--into`,
 and otherwise to standard error.
 
+If a route has to deny requests that the document allows, the command writes the
+routes, names that one, and exits with 1.
+
 Importing into the same file again keeps limits, comments and other edits. The
 file remembers all flags but `--unsecured`.
 
@@ -34,7 +37,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct OpenApiArgs {
-    /// OpenAPI 3.0 or 3.1 document in YAML or JSON
+    /// Swagger 2.0 or OpenAPI 3.0 to 3.2 document in YAML or JSON
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// File of routes to create or update [default: standard output]
@@ -43,7 +46,7 @@ pub(super) struct OpenApiArgs {
     /// URL of your service, or an upstream in tollgate.yaml [default: the first of `servers`]
     #[arg(long, value_name = "URL|NAME")]
     upstream: Option<Upstream>,
-    /// Path before each operation's own [default: that of the first of `servers`]
+    /// Path before each operation's own [default: those of the first server's host]
     #[arg(long, value_name = "PATH", value_parser = parse_base_path)]
     base_path: Option<String>,
     /// Use a provider in tollgate.yaml for a security scheme; repeatable
@@ -80,7 +83,8 @@ impl OpenApiArgs {
             }
         };
         print_err(&sanitize(&summary));
-        self.report(&imported)
+        self.report(&imported)?;
+        fail_for(&imported.shortfalls)
     }
 
     fn options(&self) -> Result<Options, CliError> {
@@ -119,7 +123,7 @@ impl OpenApiArgs {
         Ok((imported, previous))
     }
 
-    fn report(&self, imported: &Imported) -> CliResult {
+    fn report(&self, imported: &Imported) -> Result<(), CliError> {
         for note in &imported.notes {
             print_err(&format!("note: {}", sanitize(note)));
         }
@@ -144,7 +148,7 @@ impl OpenApiArgs {
             )));
         }
         if imported.main_sections.is_empty() {
-            return Ok(Exit::Success);
+            return Ok(());
         }
         print_err(
             "note: tollgate.yaml needs these entries; merge them into its sections of the same \
@@ -155,8 +159,23 @@ impl OpenApiArgs {
             // Wrapped lines could not be pasted. A write error cannot be reported.
             None => drop(io::stderr().write_all(imported.main_sections.as_bytes())),
         }
-        Ok(Exit::Success)
+        Ok(())
     }
+}
+
+/// Fails if routes deny requests that the document allows, so that no script deploys them unseen.
+fn fail_for(shortfalls: &[String]) -> CliResult {
+    if shortfalls.is_empty() {
+        return Ok(Exit::Success);
+    }
+    for shortfall in shortfalls {
+        print_err(&format!("error: {}", sanitize(shortfall)));
+    }
+    let message = format!(
+        "the routes are written, with {} stricter than the document",
+        counted(shortfalls.len(), "route")
+    );
+    Err(CliError::new(Cause::Other, message, next::OWN_HELP))
 }
 
 /// The nearest `tollgate.yaml` beside or above `file`, if no such file includes it.

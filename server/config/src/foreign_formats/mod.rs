@@ -93,13 +93,12 @@ impl ForeignFile {
 
     /// An API's description, if `entry` finds the key of its version.
     fn openapi(entry: impl Fn(&str) -> Option<Position>) -> Option<Self> {
-        let import = "`tollgate import openapi FILE --into routes/api.yaml`";
+        let help =
+            "convert it to routes with `tollgate import openapi FILE --into routes/api.yaml`";
         if let Some(position) = entry("openapi") {
-            let help = format!("convert it to routes with {import}");
-            return Some(Self::new(position, "an OpenAPI document", &help));
+            return Some(Self::new(position, "an OpenAPI document", help));
         }
-        let help = format!("convert it to OpenAPI 3, and that to routes with {import}");
-        Some(Self::new(entry("swagger")?, "a Swagger 2.0 document", &help))
+        Some(Self::new(entry("swagger")?, "a Swagger 2.0 document", help))
     }
 
     /// An object of Kubernetes, if its keys are there; `entry` finds a key's value.
