@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -81,10 +82,19 @@ func (r Response) Send(w http.ResponseWriter) {
 	_, _ = io.WriteString(w, r.Body) // fails only if the client has left
 }
 
-// SetHeaders copies only the headers, for the handler's own response.
+// listHeaders have an item for each policy, link, cookie or header, whoever has added it.
+var listHeaders = []string{"Ratelimit", "Ratelimit-Policy", "Link", "Set-Cookie", "Vary"}
+
+// SetHeaders copies only the headers, for the handler's own response. Lists such as RateLimit and
+// Vary keep the items that they have.
 func (r Response) SetHeaders(w http.ResponseWriter) {
+	header := w.Header()
 	for name, value := range r.Headers {
-		w.Header().Set(name, value)
+		if !slices.Contains(listHeaders, http.CanonicalHeaderKey(name)) {
+			header.Set(name, value)
+		} else if !slices.Contains(header.Values(name), value) { // nested middleware may share a decision
+			header.Add(name, value)
+		}
 	}
 }
 

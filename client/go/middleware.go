@@ -1,20 +1,16 @@
 package tollgate
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"hash/maphash"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
 	"net/netip"
 	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // An Amend changes what the middleware tells Tollgate about r, such as the IP or the Values. Take
@@ -67,11 +63,14 @@ func (c *Client) serve(w http.ResponseWriter, r *http.Request, v visit, next htt
 	s := c.newScope(ctx, outer)
 	s.visit = &v
 	finish := s.leave
+	defer s.interruptReads(w)
 	// Without recover, a panic keeps its stack trace.
 	defer func() { finish() }()
-	stopReading := readAhead(r)
+	stopReading := readAhead(w, r)
 	decision, err := s.decide()
-	stopReading()
+	if body := stopReading(); body != nil {
+		s.interruptAtEnd(body)
+	}
 	if !decision.Allowed() {
 		if err != nil && !hasLeft(ctx) {
 			c.nodes.onError(err)
@@ -116,47 +115,6 @@ var seed = maphash.MakeSeed()
 // callerOf guesses who sent a request, so that other callers need not wait for its settlement.
 func callerOf(r Request) uint64 {
 	return maphash.String(seed, plainIP(r.IP)+r.Header.Get("Authorization")+"\n"+r.Header.Get("X-Api-Key"))
-}
-
-// readAheadAfter spares a request with a prompt decision the buffer.
-const readAheadAfter = 10 * time.Millisecond
-
-// readAhead buffers the body of a request that waits for its decision or its turn. Only at the
-// body's end does net/http begin to notice that an HTTP/1 client leaves.
-func readAhead(r *http.Request) (stop func()) {
-	body := r.Body
-	if r.ProtoMajor != 1 || r.ContentLength == 0 || body == nil {
-		return func() {}
-	}
-	var stopped atomic.Bool
-	head := sync.OnceValues(func() (buffer *bytes.Buffer, err error) {
-		buffer, chunk := new(bytes.Buffer), make([]byte, 4096)
-		for count := 0; err == nil && buffer.Len() <= bodyBytesMax && !stopped.Load(); {
-			count, err = body.Read(chunk)
-			buffer.Write(chunk[:count])
-		}
-		return buffer, err
-	})
-	timer := time.AfterFunc(readAheadAfter, func() { head() })
-	return func() {
-		if stopped.Store(true); !timer.Stop() {
-			r.Body = bufferedBody{body, head} // in place, because outer code may read it after a denial
-		}
-	}
-}
-
-type bufferedBody struct {
-	io.ReadCloser
-	head func() (*bytes.Buffer, error)
-}
-
-func (b bufferedBody) Read(into []byte) (int, error) {
-	if head, err := b.head(); head.Len() > 0 {
-		return head.Read(into)
-	} else if err != nil {
-		return 0, err
-	}
-	return b.ReadCloser.Read(into)
 }
 
 var warnedOfProxy atomic.Bool

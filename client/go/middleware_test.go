@@ -1,6 +1,7 @@
 package tollgate
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"io"
@@ -193,7 +194,7 @@ func TestQueuedBodyKeepsItsBytesAndError(t *testing.T) {
 	for _, text := range []string{"short", strings.Repeat("long.", bodyBytesMax)} {
 		source, sink := io.Pipe()
 		r := httptest.NewRequest("POST", "/", io.MultiReader(source, iotest.ErrReader(io.ErrUnexpectedEOF)))
-		stop := readAhead(r)
+		stop := readAhead(httptest.NewRecorder(), r)
 		split := min(len(text), bodyBytesMax)
 		io.WriteString(sink, text[:split])
 		stop()
@@ -201,6 +202,45 @@ func TestQueuedBodyKeepsItsBytesAndError(t *testing.T) {
 		data, err := io.ReadAll(r.Body)
 		expect(t, "true unexpected EOF", string(data) == text, err)
 	}
+}
+
+func TestPausedUploadGetsItsResponse(t *testing.T) {
+	refuse := func(w http.ResponseWriter, r *http.Request) {
+		defer r.Body.Close()
+		io.ReadFull(r.Body, make([]byte, 5))
+		w.WriteHeader(http.StatusRequestEntityTooLarge)
+	}
+	for _, expectation := range []string{"", "Expect: 100-continue\r\n"} {
+		for answer, status := range map[string]string{denied: "429", held: "413"} {
+			slowly := func(w http.ResponseWriter, r *http.Request) {
+				time.Sleep(3 * readAheadAfter)
+				ok(answer)(w, r)
+			}
+			app := httptest.NewServer(newMock(t, script{"authorize": {slowly}}).client().ProtectFunc("api", refuse))
+			conn := must(net.Dial("tcp", app.Listener.Addr().String()))
+			conn.SetDeadline(time.Now().Add(patience))
+			io.WriteString(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 50000000\r\n"+expectation+"\r\nstart")
+			responses := bufio.NewReader(conn)
+			response := must(http.ReadResponse(responses, nil))
+			if response.StatusCode == http.StatusContinue {
+				response = must(http.ReadResponse(responses, nil))
+			}
+			expect(t, status, response.StatusCode)
+			conn.Close()
+			app.Close()
+		}
+	}
+}
+
+func TestListsKeepEarlierItems(t *testing.T) {
+	w := httptest.NewRecorder()
+	for _, name := range []string{"RateLimit", "Vary", "Retry-After"} {
+		w.Header().Set(name, "earlier")
+	}
+	response := Response{Headers: map[string]string{"ratelimit": "own", "vary": "own", "retry-after": "7"}}
+	response.SetHeaders(w)
+	response.SetHeaders(w)
+	expect(t, "map[Ratelimit:[earlier own] Retry-After:[7] Vary:[earlier own]]", w.Header())
 }
 
 func TestDenialKeepsNonASCIIHeader(t *testing.T) {

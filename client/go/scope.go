@@ -22,14 +22,15 @@ type scope struct {
 
 	isLaterSibling bool // the outer scope has passed a request on before
 
-	mu      *sync.Mutex // shared by the tree, for the fields below
-	inner   []*scope
-	users   int // the handler, inner scopes, hijacked connections and callers of Keep
-	report  report
-	refusal Response // the latest of an inner scope
-	started bool
-	served  bool // the response is a success, or the handler has reported usage
-	settled bool
+	mu       *sync.Mutex // shared by the tree, for the fields below
+	inner    []*scope
+	users    int // the handler, inner scopes, hijacked connections and callers of Keep
+	report   report
+	refusal  Response        // the latest of an inner scope
+	blocking []*bufferedBody // see interruptAtEnd
+	started  bool
+	served   bool // the response is a success, or the handler has reported usage
+	settled  bool
 }
 
 // newScope ignores an outer scope that has ended. The caller must leave the new one.

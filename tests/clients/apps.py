@@ -30,7 +30,7 @@ class App:
         self.name = f"{package.language}-{variant}"
         self.proxy: Proxy | None = None
         self.port = 0
-        env = client_env(nodes, package)
+        env = client_env(nodes, package) | proxy_env(sandbox.hold_port())
         command = [*package.app, variant]
         if setup == "example":
             self.port = sandbox.hold_port()
@@ -84,6 +84,14 @@ def client_env(nodes: Nodes, package: Package) -> dict[str, str]:
         "ADMIN_URL": urls(nodes.ports("admin")[:1]),
         "ADMIN_TOKEN": nodes.billing_token,
     }
+
+
+def proxy_env(port: int) -> dict[str, str]:
+    """Names a proxy that accepts no connection, so that a client which uses it fails."""
+    env = {"NODE_USE_ENV_PROXY": "1", "NO_PROXY": "", "no_proxy": ""}
+    for name in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):
+        env[name] = env[name.lower()] = urls([port])
+    return env
 
 
 def mistype(secret: str) -> str:

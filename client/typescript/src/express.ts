@@ -17,6 +17,7 @@ import {
   toError,
   watchClose,
 } from "./express-end.js";
+import { hasItems, isList } from "./headers.js";
 import {
   admitIncoming,
   encodeHeaders,
@@ -85,7 +86,7 @@ export function protect(tollgate: Tollgate, route: string | RouteOptions<[Reques
     if (!decision.allowed) void refund(layers);
     else if (decision.held) void settleAtEnd(decision, request, response);
     const { status, body } = decision.response;
-    for (const line of encodeHeaders(decision.response.headers)) response.setHeader(...line);
+    addHeaders(response, decision.response.headers);
     if (!decision.allowed) return response.status(status).end(Buffer.from(body));
     request.tollgate = decision;
     next();
@@ -200,6 +201,20 @@ function rewrittenPath({ originalUrl, baseUrl, url }: Request): Paths | undefine
   const routed = baseUrl + withoutOrigin(url).slice(isSlashAdded ? 1 : 0);
   if ([sent, unescape(sent)].includes(pathOf(routed))) return undefined;
   return { path: routed.replace(/[^!-~]+/g, encodeURI) };
+}
+
+/** Lists keep the items of earlier middleware. */
+function addHeaders(response: Response, headers: Record<string, string>): void {
+  for (const [name, value] of encodeHeaders(headers)) {
+    const earlier = response.getHeader(name);
+    if (earlier === undefined || !isList(name)) {
+      response.setHeader(name, value);
+      continue;
+    }
+    // `appendHeader` would change an array that the application may use for every response.
+    const lines = [earlier].flat().map(String);
+    if (!hasItems(lines.join(", "), value)) response.setHeader(name, [...lines, value]);
+  }
 }
 
 /** The headers as earlier middleware left them, with the lines that Node drops as duplicates. */

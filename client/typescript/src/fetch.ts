@@ -4,6 +4,7 @@ import type { ServerResponse } from "node:http";
 import { beginCall, type Call, expectFetchHandlers, runCall } from "./calls.js";
 import type { Tollgate } from "./client.js";
 import { TollgateError } from "./errors.js";
+import { hasItems, isList } from "./headers.js";
 import {
   admitIncoming,
   bufferAhead,
@@ -48,6 +49,9 @@ const UNKNOWN_PATH_ADVICE =
 const UPGRADE_ADVICE = "a WebSocket must hold its slot; pass `keep` a promise of its closing";
 /** Marks `RESPONSE_ALREADY_SENT` of Hono's Node server. */
 const ALREADY_SENT = "x-hono-already-sent";
+
+/** The responses that have got a request's headers, each with those that it had before. */
+const extended = new WeakMap<Response, { outermost: Call; original: Headers }>();
 
 // An adapter can copy a request's headers before its first handler is protected.
 expectFetchHandlers();
@@ -157,7 +161,8 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
         else hasLostSlot ||= response.status === 101 || isTaken;
       }
       // Neither a WebSocket's response nor `Response.error()` can be copied.
-      if (response.status >= 200) response = withHeaders(response, headers, call.isInnerRefused);
+      if (response.status >= 200)
+        response = withHeaders(call, response, headers, call.isInnerRefused);
       if (isPassedOn) {
         // An outer call may add a decision or replace the response, so it signs all marks again.
         call.outer?.layers.push(...layers.slice(outer.length));
@@ -173,7 +178,7 @@ export function protect<Req extends Request = Request, Rest extends unknown[] = 
       if (status < 500) await decision.settle("complete", { status });
       else if (request.signal.aborted) await decision.settle("cancelled");
       else await decision.settle("failed", { status });
-      throw error instanceof Response ? withHeaders(error, headers) : error;
+      throw error instanceof Response ? withHeaders(call, error, headers) : error;
     }
   };
   return async (request, ...rest) => {
@@ -218,19 +223,37 @@ function refuse(tollgate: Tollgate, code: string, message: string): Response {
   return new Response(refusal.body, refusal);
 }
 
-/** An inner denial's own headers stay, because they say when to try again. */
-function withHeaders(response: Response, headers: [string, string][], isDenial = false): Response {
+/** Lists keep their items. An inner denial's own headers stay, because they say when to try again. */
+function withHeaders(call: Call, given: Response, headers: [string, string][], isDenial = false) {
   const addTo = (target: Response) => {
-    for (const [name, value] of headers)
-      if (!isDenial || !target.headers.has(name)) target.headers.set(name, value);
+    for (const [name, value] of headers) {
+      if (isList(name)) {
+        if (!hasItems(target.headers.get(name), value)) target.headers.append(name, value);
+      } else if (!isDenial || !target.headers.has(name)) target.headers.set(name, value);
+    }
     return target;
   };
+  const response = withoutOthersHeaders(call, given);
   try {
     return addTo(response);
   } catch {
     // The headers of a redirect or a fetched response are immutable.
     return addTo(new Response(response.body, response));
   }
+}
+
+/** A handler can return one bodiless response to every request. It must not collect their items. */
+function withoutOthersHeaders(call: Call, response: Response): Response {
+  let outermost = call;
+  while (outermost.outer) outermost = outermost.outer;
+  const earlier = extended.get(response);
+  if (!earlier) {
+    extended.set(response, { outermost, original: new Headers(response.headers) });
+    return response;
+  }
+  if (earlier.outermost === outermost || response.body) return response;
+  const { status, statusText } = response;
+  return new Response(null, { status, statusText, headers: earlier.original });
 }
 
 /** Settles when Node's response closes, if Hono's server has passed it among its `bindings`. */

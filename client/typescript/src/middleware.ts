@@ -3,6 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import { clusters, type Tollgate } from "./client.js";
 import { RejectedError, TollgateError } from "./errors.js";
+import { mergeHeaders } from "./headers.js";
 import { joinHeaders, unavailable } from "./session.js";
 import { type Paths, withoutOrigin } from "./targets.js";
 import type { Admission, AuthorizeRequest, HeadersLike, Optional } from "./types.js";
@@ -93,7 +94,7 @@ export async function admitIncoming<Args extends unknown[]>(
     if (!decision.allowed) return decision;
     const second = rewritten ? await decide({ ...request, ...rewritten }) : undefined;
     if (second?.allowed) {
-      const headers = { ...decision.response.headers, ...second.response.headers };
+      const headers = mergeHeaders(decision.response.headers, second.response.headers);
       const statuses = [...decision.statuses, ...second.statuses];
       const { identity } = second.identity.anonymous ? decision : second;
       decision = { ...second, identity, statuses, response: { ...second.response, headers } };

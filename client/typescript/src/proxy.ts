@@ -1,5 +1,6 @@
-// Keeps calls away from `HTTP_PROXY`, which Deno and Bun obey. A call carries the token and a
-// client's credentials, which such a proxy could read. It cannot read a call over HTTPS.
+// Keeps calls away from `HTTP_PROXY`, which Deno and Bun obey, and Node with `NODE_USE_ENV_PROXY`.
+// A call carries the token and a client's credentials, which such a proxy could read. It cannot
+// read a call over HTTPS.
 
 import { environment } from "./runtime.js";
 
@@ -7,26 +8,55 @@ interface DenoRuntime {
   createHttpClient(options: object): unknown;
 }
 
+interface BunRuntime {
+  version: string;
+  semver: { order(one: string, other: string): number };
+}
+
+type Dispatcher = object & { constructor: new (options: object) => object };
+
+/** Where Node's `fetch` finds the object that makes its connections. */
+const NODE_DISPATCHER = Symbol.for("undici.globalDispatcher.2");
+let directDispatcher: object | undefined;
+
+/**
+ * The options with which Node's `fetch` ignores the environment's proxy. A program can turn that
+ * proxy on at any time, so each call asks. Any other dispatcher is the program's own choice.
+ */
+export function bypassNodeProxy(): object | undefined {
+  const current = (globalThis as Record<symbol, Dispatcher | undefined>)[NODE_DISPATCHER];
+  if (current?.constructor.name !== "EnvHttpProxyAgent") return undefined;
+  // Node exports no dispatcher, so this one supplies the class.
+  directDispatcher ??= new current.constructor({ httpProxy: "", httpsProxy: "", noProxy: "*" });
+  return { dispatcher: directDispatcher };
+}
+
 /** The options with which `fetch` reaches `endpoint` directly. Throws if there are none. */
 export function bypassProxy(endpoint: string): object {
   const { protocol, hostname, port } = new URL(endpoint);
+  const { Deno, Bun } = globalThis as { Deno?: DenoRuntime; Bun?: BunRuntime };
+  if (Bun && Bun.semver.order(Bun.version, "1.5.0") >= 0) return { proxy: false };
+  // Deno's direct transport would drop TLS.
   if (protocol !== "http:") return {};
-  const { Deno, Bun } = globalThis as { Deno?: DenoRuntime; Bun?: object };
   if (Deno && mayUseProxyInDeno()) {
     const proxy = { transport: "tcp", hostname: unbracket(hostname), port: Number(port || 80) };
     return { client: Deno.createHttpClient({ proxy }) };
   }
-  // Bun has no option that turns its proxy off.
-  if (Bun && variable("HTTP_PROXY") && !isExempt(hostname, port))
+  // An older Bun may ignore the option that turns its proxy off.
+  if (Bun && hasProxy() && !isExempt(hostname, port))
     throw new TypeError(
-      `Bun would send credentials for ${endpoint} through HTTP_PROXY; add ${hostname} to NO_PROXY`,
+      `Bun would send credentials for ${endpoint} through its proxy; add ${hostname} to NO_PROXY`,
     );
   return {};
 }
 
+function hasProxy(): boolean {
+  return Boolean(variable("HTTP_PROXY") ?? variable("ALL_PROXY"));
+}
+
 function mayUseProxyInDeno(): boolean {
   try {
-    return Boolean(variable("HTTP_PROXY") ?? variable("ALL_PROXY"));
+    return hasProxy();
   } catch {
     // Deno obeys the variables even if the program may not read them.
     return true;

@@ -1,7 +1,7 @@
 // HTTP calls with failover and retries within one deadline. Callers make them safe to repeat.
 
 import { RejectedError, TollgateError, UnavailableError } from "./errors.js";
-import { bypassProxy } from "./proxy.js";
+import { bypassNodeProxy, bypassProxy } from "./proxy.js";
 import { environment, isNode, wait } from "./runtime.js";
 import type { TollgateOptions } from "./types.js";
 
@@ -126,7 +126,7 @@ export class Transport {
     headers["tollgate-timeout-ms"] = String(Math.floor(timeoutMs));
     if (this.#token) headers.authorization = `Bearer ${this.#token}`;
     const init = { method: call.method ?? "POST", headers, body, signal: controller.signal };
-    Object.assign(init, this.#direct.get(endpoint));
+    if (!this.#fetch) Object.assign(init, this.#direct.get(endpoint), bypassNodeProxy());
     let error;
     try {
       // This keeps the deadline even if a user's `fetch` ignores its signal.

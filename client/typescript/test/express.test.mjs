@@ -7,7 +7,7 @@ import { describe, test } from "node:test";
 import express5 from "express";
 import express4 from "express4";
 import { protect, protectUpgrade } from "tollgate-client/express";
-import { ALLOWED, billed, DENIED, fail, HELD, listen, setup, until } from "./mock.mjs";
+import { ALLOWED, billed, DENIED, fail, HELD, listed, listen, setup, until } from "./mock.mjs";
 
 const GET = "GET / HTTP/1.1\r\nHost: shop\r\n\r\n";
 
@@ -29,6 +29,19 @@ for (const [name, express] of Object.entries({ express4, express5 })) {
   const route = (...handlers) => express.Router().get("/", ...handlers);
 
   describe(name, () => {
+    test("lists keep the items of earlier middleware", async (t) => {
+      const { tollgate } = await setup(t, { authorize: listed });
+      const earlier = (_, res, next) => {
+        res.set("RateLimit", '"earlier";r=5').vary("Origin");
+        next();
+      };
+      const twice = [protect(tollgate, "api"), protect(tollgate, "api")];
+      const { url } = await serve(t, earlier, ...twice, (_, res) => res.end());
+      const { headers } = await fetch(url);
+      assert.equal(headers.get("ratelimit"), '"earlier";r=5, "own";r=1');
+      assert.equal(headers.get("vary"), "Origin, a");
+    });
+
     test("the request is described as sent", async (t) => {
       const { tollgate, first, errors } = await setup(t, { authorize: ALLOWED });
       const { server } = await serve(t, "/v1", protect(tollgate), (req, res) =>

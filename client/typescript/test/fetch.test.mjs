@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { protect } from "tollgate-client/fetch";
-import { ALLOWED, DENIED, fail, HELD, setup, until } from "./mock.mjs";
+import { ALLOWED, DENIED, fail, HELD, listed, setup, until } from "./mock.mjs";
 
 const request = (init) => new Request("https://shop.invalid/a%2Fb?q=1", init);
 
@@ -22,6 +22,18 @@ test("immutable responses get the headers", async (t) => {
   const handler = protect(tollgate, { ip: () => "unknown" }, ({ url }) => Response.redirect(url));
   assert.equal((await handler(request())).headers.get("x-ratelimit-remaining"), "9");
   assert.equal((await first("authorize")).ip, undefined);
+});
+
+test("lists keep the handler's items, and none of other requests", async (t) => {
+  const { tollgate } = await setup(t, { authorize: listed });
+  const shared = new Response(null, { headers: { ratelimit: '"vendor";r=0', vary: "ab" } });
+  const inner = protect(tollgate, "api", () => shared);
+  const handler = protect(tollgate, "api", (request) => inner(request));
+  for (const count of [1, 2, 3]) {
+    const { headers } = await handler(request());
+    assert.equal(headers.get("ratelimit"), `"vendor";r=0, "own";r=${count}`);
+    assert.equal(headers.get("vary"), "ab, a");
+  }
 });
 
 test("a body settles before its end", async (t) => {

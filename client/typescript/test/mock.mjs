@@ -17,6 +17,10 @@ export const HELD = {
   hold: { id: "h1", ticket: "secret-ticket", reads: ["header:x-cost", "trailer:x-late"] },
 };
 export const billed = (count) => ({ ...ALLOWED, counted: `c${count}`, refund_ticket: `r${count}` });
+export const listed = (count) => ({
+  ...ALLOWED,
+  response: { status: 200, headers: { ratelimit: `"own";r=${count}`, vary: "a" }, body: "" },
+});
 export const DENIED = {
   verdict: "denied",
   statuses: [],

@@ -34,7 +34,7 @@ BUFFER_BYTES = 1 << 16
 STARTS = ("http.response.start", "websocket.http.response.start", "websocket.accept")
 FILES = ("http.response.pathsend", "http.response.zerocopysend")
 BODIES = ("http.response.body", "websocket.http.response.body", *FILES)
-REPEATABLE = {b"set-cookie", b"vary", b"ratelimit", b"ratelimit-policy"}
+REPEATABLE = {b"ratelimit", b"ratelimit-policy", b"link", b"set-cookie", b"vary"}
 
 
 async def observe(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
