@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 
+use crate::form::FormType;
 use crate::query::values_read_as;
 
 const HEADERS: [&str; 3] = ["x-http-method-override", "x-http-method", "x-method-override"];
@@ -31,8 +32,13 @@ impl Form {
     }
 
     /// The values of the form's `_method` fields.
-    pub fn methods(self, body: &[u8]) -> Vec<String> {
+    pub fn methods(self, content_type: &str, body: &[u8]) -> Vec<String> {
         let text = String::from_utf8_lossy(body);
+        if self == Self::Multipart
+            && let Some(methods) = in_plain_parts(content_type, &text)
+        {
+            return methods;
+        }
         // Rack reads a multipart type without a boundary as a query.
         let mut methods: Vec<_> = in_query(&text).map(Cow::into_owned).collect();
         if self == Self::Multipart {
@@ -48,6 +54,17 @@ impl Form {
         }
         methods
     }
+}
+
+/// The methods of a multipart form that every server reads alike. The word in an uploaded file or
+/// in its name is then no field.
+fn in_plain_parts(content_type: &str, body: &str) -> Option<Vec<String>> {
+    let fields = FormType::parse(content_type)?.fields(body)?;
+    let mut methods = Vec::new();
+    for value in fields.values(FIELD) {
+        methods.extend(value?.lines().next().map(str::to_owned));
+    }
+    Some(methods)
 }
 
 /// Whether a header, by its name in lower case, overrides the method. CGI reads `_` as `-`.
@@ -72,7 +89,7 @@ mod tests {
     fn forms_name_their_methods() {
         let methods = |content_type, body: &str| {
             Form::from_content_type(content_type)
-                .map(|form| form.methods(body.as_bytes()).join(" "))
+                .map(|form| form.methods(content_type, body.as_bytes()).join(" "))
         };
         assert_eq!(methods("", "a=1&%5Fmethod=put&payment_method=x").unwrap(), "put");
         assert_eq!(methods("application/json", "_method=put"), None);
@@ -82,5 +99,15 @@ mod tests {
             );
             assert_eq!(methods("Multipart/form-data; boundary=b", &body).unwrap(), expected);
         }
+    }
+
+    #[test]
+    fn uploaded_file_names_no_method() {
+        let body = "--b\r\nContent-Disposition: form-data; name=f; filename=\"_method.html\"\r\n\r\n\
+                    <a href=\"?id=1&_method=delete\">\r\n--b--";
+        let methods = |content_type| Form::Multipart.methods(content_type, body.as_bytes());
+        assert_eq!(methods("multipart/form-data; boundary=b"), Vec::<String>::new());
+        // Without a boundary, Rack reads the body as a query.
+        assert!(methods("multipart/form-data")[0].starts_with("delete"));
     }
 }

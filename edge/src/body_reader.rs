@@ -216,7 +216,9 @@ impl BodyReader {
         if body.is_empty() {
             return texts(Some(Vec::new()));
         }
-        texts(self.form("POST", headers, body.len() as u64).map(|form| form.methods(body)))
+        let content_type = headers.header_value("content-type").unwrap_or_default();
+        let form = self.form("POST", headers, body.len() as u64);
+        texts(form.map(|form| form.methods(&content_type, body)))
     }
 
     /// The entries of the members, and that of the size.
