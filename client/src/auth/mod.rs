@@ -70,3 +70,8 @@ pub trait Authorize: Clone + Send + Sync + 'static {
         let _ = error;
     }
 }
+
+/// Whether a header has an item for each policy, link, cookie or header, whoever has added it.
+pub(crate) fn is_list_header(name: &str) -> bool {
+    matches!(name, "ratelimit" | "ratelimit-policy" | "link" | "set-cookie" | "vary")
+}

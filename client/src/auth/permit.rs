@@ -10,6 +10,7 @@ use http::{HeaderMap, StatusCode};
 use tollgate_proto::v1;
 
 use super::ending::Ending;
+use super::is_list_header;
 use super::verdict::header_map;
 use super::{Admission, Details, KeepGuard, Usage};
 use crate::Algorithm;
@@ -152,7 +153,13 @@ impl Permit {
         if let Some(reads) = other.reads.take() {
             self.reads.get_or_insert_default().extend(reads);
         }
-        other.headers.retain(|it| self.headers.iter().all(|own| own.name != it.name));
+        other.headers.retain(|header| {
+            if is_list_header(&header.name) {
+                !self.headers.contains(header)
+            } else {
+                self.headers.iter().all(|own| own.name != header.name)
+            }
+        });
         self.headers.append(&mut other.headers);
         self.counted.push_str(&other.counted);
         self.has_slots |= other.has_slots;
@@ -205,5 +212,27 @@ impl Drop for Permit {
 impl fmt::Debug for Permit {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Permit").field("admission", &self.admission).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn permit(ratelimit: &str, remaining: &str) -> Permit {
+        let lines = [("ratelimit", ratelimit), ("vary", "a"), ("x-ratelimit-remaining", remaining)];
+        let headers =
+            lines.map(|(name, value)| v1::Header { name: name.into(), value: value.into() });
+        Permit::new(Details::default(), headers.into())
+    }
+
+    #[test]
+    fn merged_lists_have_the_items_of_both_routes() {
+        let mut first = permit("first", "1");
+        first.merge(permit("second", "2"));
+        let headers = first.headers();
+        assert!(headers.get_all("ratelimit").iter().eq(["first", "second"]), "{headers:?}");
+        assert!(headers.get_all("vary").iter().eq(["a"]), "{headers:?}");
+        assert!(headers.get_all("x-ratelimit-remaining").iter().eq(["1"]), "{headers:?}");
     }
 }

@@ -286,7 +286,7 @@ fn add_headers(headers: &mut HeaderMap, added: &HeaderMap) {
         match name.as_str() {
             // These describe the body of a route with `show_quotas`.
             "content-type" | "content-length" => continue,
-            "ratelimit" | "ratelimit-policy" | "link" | "set-cookie" | "vary" => {}
+            list if auth::is_list_header(list) => {}
             _ => drop(headers.remove(name)),
         }
         for value in added.get_all(name) {
