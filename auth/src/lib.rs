@@ -36,9 +36,9 @@ mod upstream_headers;
 
 pub use self::algorithm::Algorithm;
 pub use self::api_key::{
-    ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, KeySecret, KeyStatus, Minute,
-    PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, Rehash, SECRETS_MAX, SecretHash,
-    TEXT_BYTES_MAX,
+    ApiKey, ApiKeySettings, ApiKeyStore, ApiKeys, CachedKey, ExternalSecret, KeyDigest, KeySecret,
+    KeyStatus, Minute, PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, Rehash, SECRETS_MAX,
+    SecretHash, SecretOrigin, TEXT_BYTES_MAX,
 };
 pub use self::assumptions::{Assumptions, ConfirmedCredential, LoggedRequest};
 pub use self::authn_result::{AuthnResult, CredentialError};

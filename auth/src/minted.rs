@@ -87,8 +87,13 @@ pub fn format(prefix: &str, id: &str, mut bytes: [u8; SECRET_BYTES]) -> String {
 pub fn new_id() -> Result<String, getrandom::Error> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes)?;
+    Ok(id_from(bytes))
+}
+
+/// The ID of these unguessable bytes.
+pub(crate) fn id_from(mut bytes: [u8; SECRET_BYTES]) -> String {
     let id: [u8; ID_DIGITS] = base62(&mut bytes);
-    Ok(id.into_iter().map(char::from).collect())
+    id.into_iter().map(char::from).collect()
 }
 
 /// Whether this could be the public part of a credential.

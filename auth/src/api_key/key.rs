@@ -1,5 +1,6 @@
 //! The stored form of an API key.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -8,8 +9,9 @@ use ipnet::IpNet;
 use tollgate_core::error_code::ErrorCode;
 use tollgate_core::time::Wall;
 
-use super::{Minute, SecretHash};
+use super::{KeyDigest, Minute, SecretHash};
 use crate::identity::QuotaOverride;
+use crate::minted::MintedToken;
 use crate::{Identity, Labels, Proof, network_contains, reasons};
 
 /// Secrets of one key that are valid at once: the current one and, during rotation, the previous
@@ -79,14 +81,39 @@ tollgate_core::named_enum! {
 /// One stored hash of a key's secret.
 #[derive(Clone, Copy, Debug)]
 pub struct KeySecret {
-    /// Hash of the secret, or of the whole text if imported.
+    /// The hash of the secret's [bytes](SecretOrigin::hashed_bytes).
     pub hash: SecretHash,
-    /// Imported, and therefore looked up by hash.
-    pub is_imported: bool,
+    /// Where the secret comes from.
+    pub origin: SecretOrigin,
     /// When the secret was added.
     pub created: Wall,
     /// Expiry time; `None` means as long as the key.
     pub until: Option<Wall>,
+}
+
+/// Where a secret comes from, which decides what is hashed and how its key is found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SecretOrigin {
+    /// Issued here. The key's text contains its ID.
+    Minted,
+    /// Imported as the key's text. The key is found by its hash.
+    ImportedText,
+    /// Imported as the SHA-256 of the key's text. The key is found by its hash.
+    ImportedSha256,
+}
+
+impl SecretOrigin {
+    /// The origins of imported secrets, in the order in which a key is looked up.
+    pub const IMPORTED: [Self; 2] = [Self::ImportedText, Self::ImportedSha256];
+
+    /// The bytes of which a hash is stored for a key with this text.
+    pub fn hashed_bytes(self, text: &str) -> Cow<'_, [u8]> {
+        match self {
+            Self::Minted => MintedToken::parse(text).map_or(text, |it| it.secret).as_bytes().into(),
+            Self::ImportedText => text.as_bytes().into(),
+            Self::ImportedSha256 => KeyDigest::of(text).hashed_bytes().into(),
+        }
+    }
 }
 
 impl CachedKey {
@@ -146,6 +173,11 @@ impl CachedKey {
 }
 
 impl KeySecret {
+    /// Whether another system issued the secret.
+    pub fn is_imported(&self) -> bool {
+        self.origin != SecretOrigin::Minted
+    }
+
     /// Whether the secret is valid at `now`.
     pub fn is_valid_at(&self, now: Wall) -> bool {
         self.until.is_none_or(|until| now < until)

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! key        issued here (`minted.rs`): looked up by its ID, then its secret is compared
-//!            imported: looked up by the digest of the whole key
+//!            imported: looked up by the hash of the whole key, or of its SHA-256 (`external.rs`)
 //! status     revealed only to a caller with the right secret
 //! network    the client's address must be known and allowed, if the key has `allow_from`
 //! Identity   the client, its tier, and its quota overrides
@@ -12,6 +12,7 @@
 //! the same time: a miss is padded to cover the cost of reading a key.
 
 pub(crate) mod basic;
+mod external;
 mod key;
 mod minute;
 mod pepper;
@@ -24,7 +25,8 @@ use std::time::Duration;
 
 use tollgate_core::time::{Monotonic, Wall};
 
-pub use self::key::{ApiKey, CachedKey, KeySecret, KeyStatus, SECRETS_MAX};
+pub use self::external::{ExternalSecret, KeyDigest};
+pub use self::key::{ApiKey, CachedKey, KeySecret, KeyStatus, SECRETS_MAX, SecretOrigin};
 pub use self::minute::Minute;
 pub use self::pepper::{PEPPER_BYTES_MIN, PEPPERS_MAX, PepperId, Peppers, SecretHash};
 pub use self::rehash::Rehash;
@@ -62,10 +64,10 @@ pub trait ApiKeyStore: Send + Sync {
     fn note_missing_pepper(&self, _id: &str, _pepper: PepperId) {}
 
     /// Finds an imported key by its hash.
-    fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>>;
+    fn find_imported(&self, origin: SecretOrigin, hash: &SecretHash) -> Option<Arc<CachedKey>>;
 
-    /// Whether any key was imported.
-    fn has_imported(&self) -> bool;
+    /// Whether any key was imported in this form.
+    fn has_imported(&self, origin: SecretOrigin) -> bool;
 
     /// Whether a lookup for the current request needs a record that an agent must fetch first.
     fn lacks_records(&self) -> bool {
@@ -125,7 +127,7 @@ impl ApiKeys {
             return own(refused(reasons::KEY_TOO_LONG));
         }
         let minted = MintedToken::parse(text);
-        if minted.is_none() && !self.store.has_imported() {
+        if minted.is_none() && !self.has_imported() {
             return KeyLookup { result: refused(reasons::UNKNOWN_KEY), is_foreign: true };
         }
         let started = self.store.now();
@@ -133,7 +135,7 @@ impl ApiKeys {
             return own(AuthnResult::Unavailable(Unavailable(reasons::STALE_KEYS)));
         }
         let local = minted.and_then(|minted| self.verify_minted(minted, now));
-        match local.or_else(|| self.verify_imported(text, now)) {
+        match local.or_else(|| self.find_imported(text, |secret| secret.is_valid_at(now))) {
             Some((entry, secret)) => {
                 // A cached key has a second reference.
                 if Arc::strong_count(&entry) == 1 {
@@ -186,10 +188,8 @@ impl ApiKeys {
 
     /// Whether a text is or was an imported key, which must not go to a token's issuer.
     pub(crate) fn is_imported(&self, text: &str) -> Result<bool, Unavailable> {
-        let is_imported = text.len() <= TEXT_BYTES_MAX && self.store.has_imported() && {
-            let mut hashes = self.settings.peppers.hashes(text.as_bytes());
-            hashes.any(|hash| self.store.find_imported(&hash).is_some())
-        };
+        let is_imported =
+            text.len() <= TEXT_BYTES_MAX && self.find_imported(text, |_| true).is_some();
         if self.store.lacks_records() {
             Err(Unavailable(reasons::NO_NODE))
         } else {
@@ -203,11 +203,8 @@ impl ApiKeys {
         if !entry.key.needs_rehash(proven, peppers) || !entry.may_rehash(Minute::of(now)) {
             return;
         }
-        let hashed = match MintedToken::parse(text) {
-            Some(minted) if !proven.is_imported => minted.secret,
-            _ => text,
-        };
-        self.store.note_rehash(&entry.key.id, entry.key.rehash(proven, hashed.as_bytes(), peppers));
+        let hashed = proven.origin.hashed_bytes(text);
+        self.store.note_rehash(&entry.key.id, entry.key.rehash(proven, &hashed, peppers));
     }
 
     /// Spins until [`REFUSAL_TIME`] has elapsed, which is too short to yield.
@@ -225,7 +222,7 @@ impl ApiKeys {
         let key = self.store.find(minted.id);
         let secret = minted.secret.as_bytes();
         let stored = key.as_ref().map_or(&[][..], |entry| &entry.key.secrets).iter().enumerate();
-        let stored = stored.filter(|(_, stored)| !stored.is_imported && stored.is_valid_at(now));
+        let stored = stored.filter(|(_, stored)| !stored.is_imported() && stored.is_valid_at(now));
         let mut cached = None;
         let mut matched = None;
         let mut can_verify = false;
@@ -254,20 +251,32 @@ impl ApiKeys {
         key.zip(matched)
     }
 
-    /// Finds the imported key with this text, and the index of that secret.
-    fn verify_imported(&self, text: &str, now: Wall) -> Option<(Arc<CachedKey>, usize)> {
-        if !self.store.has_imported() {
-            return None;
+    fn has_imported(&self) -> bool {
+        SecretOrigin::IMPORTED.into_iter().any(|origin| self.store.has_imported(origin))
+    }
+
+    /// Finds the imported key with this text, and the index of that secret if `counts` accepts it.
+    fn find_imported(
+        &self,
+        text: &str,
+        counts: impl Fn(&KeySecret) -> bool,
+    ) -> Option<(Arc<CachedKey>, usize)> {
+        for origin in SecretOrigin::IMPORTED {
+            if !self.store.has_imported(origin) {
+                continue;
+            }
+            let bytes = origin.hashed_bytes(text);
+            for hash in self.settings.peppers.hashes(&bytes) {
+                let Some(entry) = self.store.find_imported(origin, &hash) else { continue };
+                let is_match = |stored: &KeySecret| {
+                    stored.origin == origin && counts(stored) && stored.hash.ct_eq(&hash)
+                };
+                if let Some(secret) = entry.key.secrets.iter().position(is_match) {
+                    return Some((entry, secret));
+                }
+            }
         }
-        let mut hash = self.settings.peppers.hashes(text.as_bytes());
-        hash.find_map(|hash| {
-            let entry = self.store.find_imported(&hash)?;
-            let is_match = |stored: &KeySecret| {
-                stored.is_imported && stored.is_valid_at(now) && stored.hash.ct_eq(&hash)
-            };
-            let secret = entry.key.secrets.iter().position(is_match)?;
-            Some((entry, secret))
-        })
+        None
     }
 
     /// Checks status, expiry and networks once the secret is verified, and notes the use.

@@ -38,16 +38,16 @@ impl ApiKeyStore for FakeStore {
         self.uses.lock().push(minute);
     }
 
-    fn find_imported(&self, hash: &SecretHash) -> Option<Arc<CachedKey>> {
+    fn find_imported(&self, origin: SecretOrigin, hash: &SecretHash) -> Option<Arc<CachedKey>> {
         let keys = self.keys.lock();
         let has = |key: &&ApiKey| {
-            key.secrets.iter().any(|secret| secret.is_imported && secret.hash.ct_eq(hash))
+            key.secrets.iter().any(|secret| secret.origin == origin && secret.hash.ct_eq(hash))
         };
         keys.values().find(has).cloned().map(CachedKey::new).map(Arc::new)
     }
 
-    fn has_imported(&self) -> bool {
-        self.keys.lock().values().any(|key| key.secrets.iter().any(|secret| secret.is_imported))
+    fn has_imported(&self, origin: SecretOrigin) -> bool {
+        self.keys.lock().values().any(|key| key.secrets.iter().any(|it| it.origin == origin))
     }
 
     fn age(&self, _: Monotonic) -> Option<Duration> {
@@ -84,7 +84,7 @@ impl Fixture {
         let text = minted::mint("tg").unwrap();
         let minted = MintedToken::parse(&text).unwrap();
         let hash = self.peppers.hash(minted.secret.as_bytes());
-        let secret = KeySecret { hash, is_imported: false, created: NOW, until: None };
+        let secret = KeySecret { hash, origin: SecretOrigin::Minted, created: NOW, until: None };
         let mut key = ApiKey {
             id: minted.id.into(),
             client: "acme".into(),
@@ -195,7 +195,8 @@ fn both_secrets_work_during_rotation() {
         let mut keys = fixture.store.keys.lock();
         let secrets = &mut keys.get_mut(&id).unwrap().secrets;
         until(&mut secrets[0], NOW.plus(Duration::from_nanos(1)));
-        secrets.insert(0, KeySecret { hash, is_imported: false, created: NOW, until: None });
+        secrets
+            .insert(0, KeySecret { hash, origin: SecretOrigin::Minted, created: NOW, until: None });
     }
     assert!(matches!(fixture.verify(&before), AuthnResult::Verified(_)));
     assert!(matches!(fixture.verify(&after), AuthnResult::Verified(_)));
@@ -213,7 +214,7 @@ fn imported_key_is_found_by_hash() {
     );
     let own = fixture.add(|_| {});
     let hash = fixture.peppers.hash(b"sk-1234567890");
-    let secret = KeySecret { hash, is_imported: true, created: NOW, until: None };
+    let secret = KeySecret { hash, origin: SecretOrigin::ImportedText, created: NOW, until: None };
     fixture.add(|key| key.secrets = vec![secret]);
     assert!(matches!(fixture.verify("sk-1234567890"), AuthnResult::Verified(_)));
     assert!(matches!(fixture.verify(&own), AuthnResult::Verified(_)));

@@ -273,6 +273,9 @@ pub struct ReadRecordsResponse {
     /// The ID of the node's routes, and then those of the routes that it has replaced.
     #[prost(fixed64, repeated, tag = "14")]
     pub routes_versions: ::prost::alloc::vec::Vec<u64>,
+    /// Whether an API key was imported as its SHA-256. `has_imported_keys` is about the other ones.
+    #[prost(bool, tag = "15")]
+    pub has_sha256_keys: bool,
 }
 /// Nanoseconds since the UNIX epoch. The two differ while no majority of the members' clocks agrees.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -169,6 +169,9 @@ pub struct Secret {
     /// key.
     #[prost(uint64, optional, tag = "5")]
     pub until: ::core::option::Option<u64>,
+    /// Whether the import had only the key's SHA-256. If true, the digest covers the byte 0xff and that.
+    #[prost(bool, tag = "6")]
+    pub imported_as_sha256: bool,
 }
 /// A call with an idempotency key has created or rotated an API key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -55,3 +55,6 @@ pub const LEVEL_OF_SAFE_COUNTING: u32 = 24;
 
 /// The first level at which a secret of an API key can have a hash under each of several peppers.
 pub const LEVEL_OF_REHASHED_KEYS: u32 = 24;
+
+/// The first level at which an API key can be imported as its SHA-256.
+pub const LEVEL_OF_SHA256_KEYS: u32 = 24;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tollgate_auth::Labels;
+pub use tollgate_auth::{ExternalSecret, KeyDigest};
 use tollgate_core::plan::is_unprintable;
 
 use crate::placeholder::Placeholder;
@@ -69,11 +70,51 @@ pub fn validate_labels(labels: &Labels) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a text can be a key.
+/// The secret of an import's entry that has a key, its SHA-256, or both.
 ///
 /// # Errors
-/// The reason, never the text. The flag admits texts that look like placeholders.
-pub fn validate_key_text(text: &str, allow_placeholders: bool) -> Result<(), String> {
+/// The reason, never a value.
+pub fn parse_secret(key: &str, sha256: &str) -> Result<ExternalSecret, String> {
+    if sha256.is_empty() {
+        if key.is_empty() {
+            return Err("`key` must not be empty, unless `sha256` has the key's hash".to_owned());
+        }
+        return Ok(ExternalSecret::Text(key.to_owned()));
+    }
+    let Some(digest) = KeyDigest::parse(sha256) else {
+        return Err(format!(
+            "the hash of {} characters is no SHA-256, which has 64 hexadecimal digits, or 43 to 44 \
+             characters of base64; keys with another hash, such as bcrypt, cannot be imported",
+            sha256.chars().count()
+        ));
+    };
+    if key.is_empty() {
+        return Ok(ExternalSecret::Sha256(digest));
+    }
+    // Many tables keep the first characters of a key for display. Those must not become a key.
+    if KeyDigest::of(key) != digest {
+        return Err("the hash is not the SHA-256 of `key`; remove `key` if it is only a part of \
+                    the key, and otherwise remove the hash"
+            .to_owned());
+    }
+    Ok(ExternalSecret::Text(key.to_owned()))
+}
+
+/// Whether a secret can be imported.
+///
+/// # Errors
+/// The reason, never the secret. The flag admits texts that look like placeholders.
+pub fn validate_secret(secret: &ExternalSecret, allow_placeholders: bool) -> Result<(), String> {
+    match secret {
+        ExternalSecret::Text(text) => validate_key_text(text, allow_placeholders),
+        ExternalSecret::Sha256(digest) if *digest == KeyDigest::of("") => {
+            Err("the hash is the SHA-256 of an empty key; remove the entry".to_owned())
+        }
+        ExternalSecret::Sha256(_) => Ok(()),
+    }
+}
+
+fn validate_key_text(text: &str, allow_placeholders: bool) -> Result<(), String> {
     let is_short = text.len() <= *KEY_BYTES.end();
     let placeholder =
         (is_short && !allow_placeholders).then_some(text).and_then(Placeholder::in_key);

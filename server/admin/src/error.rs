@@ -86,9 +86,11 @@ impl From<KeyError> for ApiError {
         let message = error.to_string();
         match error {
             KeyError::Unknown(_) => Self::new(codes::NO_KEY, message),
-            KeyError::Revoked(_) | KeyError::Rotating(..) | KeyError::Busy | KeyError::NoPepper => {
-                Self::conflict(message)
-            }
+            KeyError::Revoked(_)
+            | KeyError::Rotating(..)
+            | KeyError::Busy
+            | KeyError::NoPepper
+            | KeyError::Sha256BeforeUpgrade => Self::conflict(message),
             KeyError::Labels(_) => Self::bad_request(message),
             KeyError::OtherRequest => Self::new(codes::IDEMPOTENCY_CONFLICT, message),
             KeyError::IssuedAndGone(_) | KeyError::SecretUnavailable(_) => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use prost::Message;
 use tollgate_auth::{
     ApiKey, Client, KeyQuota, KeySecret, KeyStatus, PepperId, QuotaOverride, SecretHash,
+    SecretOrigin,
 };
 use tollgate_core::time::{NANOS_PER_SECOND, Wall, saturating_nanos};
 use tollgate_proto::large;
@@ -74,7 +75,8 @@ fn encode_key(key: &ApiKey) -> Vec<u8> {
     let secret = |secret: &KeySecret| message::Secret {
         pepper: secret.hash.pepper.0,
         digest: secret.hash.digest().to_vec(),
-        imported: secret.is_imported,
+        imported: secret.is_imported(),
+        imported_as_sha256: secret.origin == SecretOrigin::ImportedSha256,
         created: seconds(secret.created),
         until: secret.until.map(seconds),
     };
@@ -106,9 +108,16 @@ fn encode_key(key: &ApiKey) -> Vec<u8> {
 pub(super) fn decode_key(id: &str, value: &[u8]) -> Option<ApiKey> {
     let key = message::ApiKey::decode(value).ok()?;
     let secret = |secret: message::Secret| {
+        let origin = if secret.imported_as_sha256 {
+            SecretOrigin::ImportedSha256
+        } else if secret.imported {
+            SecretOrigin::ImportedText
+        } else {
+            SecretOrigin::Minted
+        };
         Some(KeySecret {
             hash: SecretHash::new(PepperId(secret.pepper), &secret.digest)?,
-            is_imported: secret.imported,
+            origin,
             created: from_seconds(secret.created),
             until: secret.until.map(from_seconds),
         })

@@ -1,6 +1,7 @@
 //! The errors of operations on API keys.
 
 use tollgate_core::time::Wall;
+use tollgate_raft::meta::LEVEL_OF_SHA256_KEYS;
 use tollgate_raft::node::WriteError;
 use tollgate_telemetry::time_format::rfc3339;
 
@@ -47,6 +48,12 @@ pub enum KeyError {
          > pepper`, and set `authorization.api_keys.peppers` to `[\"${{file:pepper}}\"]`"
     )]
     NoPepper,
+    /// A member of an earlier version would not find such keys.
+    #[error(
+        "importing SHA-256 hashes of API keys requires feature level {LEVEL_OF_SHA256_KEYS}; \
+         finish upgrading the cluster, and import the file again"
+    )]
+    Sha256BeforeUpgrade,
     /// The record could not be written.
     #[error(transparent)]
     NotWritten(#[from] WriteError),

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tollgate_auth::{ApiKeyStore, CachedKey, Minute, PepperId, Rehash, SecretHash};
+use tollgate_auth::{ApiKeyStore, CachedKey, Minute, PepperId, Rehash, SecretHash, SecretOrigin};
 use tollgate_core::time::Monotonic;
 
 use super::{NEVER, RecordCache, Registry};
 use crate::codec::imported_id;
-use crate::tables::{API_KEYS, IMPORTED_KEYS};
+use crate::tables::{API_KEYS, lookups_of};
 
 impl ApiKeyStore for Registry {
     fn now(&self) -> Monotonic {
@@ -38,13 +38,13 @@ impl ApiKeyStore for Registry {
         self.rehashes.report_missing(id, pepper);
     }
 
-    fn find_imported(&self, sealed: &SecretHash) -> Option<Arc<CachedKey>> {
-        let record = IMPORTED_KEYS.lookup(self, &imported_id(sealed))?;
+    fn find_imported(&self, origin: SecretOrigin, sealed: &SecretHash) -> Option<Arc<CachedKey>> {
+        let record = lookups_of(origin).lookup(self, &imported_id(sealed))?;
         self.find(std::str::from_utf8(record.value()).ok()?)
     }
 
-    fn has_imported(&self) -> bool {
-        self.may_have(IMPORTED_KEYS.prefix)
+    fn has_imported(&self, origin: SecretOrigin) -> bool {
+        self.may_have(lookups_of(origin).prefix)
     }
 
     fn lacks_records(&self) -> bool {

@@ -1,12 +1,9 @@
 //! Admin operations on API keys. Each change is a compare-and-swap on the key's record.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tollgate_auth::minted::{self, MintedToken};
-use tollgate_auth::{
-    Aliases, ApiKey, ApiKeyStore as _, KeySecret, KeyStatus, SECRETS_MAX, SecretHash,
-};
+use tollgate_auth::minted;
+use tollgate_auth::{Aliases, ApiKey, KeySecret, KeyStatus, SECRETS_MAX, SecretOrigin};
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
 use tollgate_raft::meta::RecordWrite;
@@ -14,45 +11,13 @@ use tollgate_raft::node::WriteError;
 
 use super::{IdempotentIssue, IssuedKey, KeyError, KeySpec, KeyUpdate, Registry};
 use crate::codec::imported_id;
-use crate::tables::{API_KEYS, IMPORTED_KEYS};
+use crate::tables::{API_KEYS, lookups_of};
 
 /// Attempts for a change that conflicts with another.
 pub(super) const ATTEMPTS: usize = 8;
 
 /// Keys that one write revokes.
 const REVOKED_PER_WRITE: usize = 64;
-
-/// A key that was made elsewhere.
-pub struct ExternalKey {
-    /// The key as clients present it.
-    pub text: String,
-    /// The key's client, tier and other attributes.
-    pub spec: KeySpec,
-}
-
-/// The result of an import.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ImportSummary {
-    /// The number of new keys per client.
-    pub created: BTreeMap<Box<str>, usize>,
-    /// The number of keys that already existed, and stay unchanged.
-    pub existing: usize,
-}
-
-impl ImportSummary {
-    fn new(new: &[(SecretHash, &ExternalKey)], all: usize) -> Self {
-        let mut created = BTreeMap::new();
-        for (_, ExternalKey { spec, .. }) in new {
-            *created.entry(spec.client.clone()).or_default() += 1;
-        }
-        Self { created, existing: all - new.len() }
-    }
-
-    /// The number of new keys.
-    pub fn count(&self) -> usize {
-        self.created.values().sum()
-    }
-}
 
 impl Registry {
     /// Makes a key.
@@ -200,81 +165,6 @@ impl Registry {
         Err(KeyError::Busy)
     }
 
-    /// Imports external keys atomically, skipping existing ones.
-    pub async fn import_keys(
-        &self,
-        settings: &IssueSettings,
-        keys: &[ExternalKey],
-        now: Wall,
-    ) -> Result<ImportSummary, KeyError> {
-        for _ in 0..ATTEMPTS {
-            let new = self.filter_new(settings, keys)?;
-            let imported = ImportSummary::new(&new, keys.len());
-            let mut writes = Vec::with_capacity(2 * new.len());
-            for (sealed, ExternalKey { spec, .. }) in new {
-                let id = minted::new_id()?;
-                let mut key = spec.clone().into_key(&id, now);
-                key.secrets = vec![secret(sealed, true, now)];
-                writes.push(self.put(&key, 0));
-                let id = id.into_bytes();
-                writes.push(IMPORTED_KEYS.compare_and_swap(&imported_id(&sealed), 0, Some(&id)));
-            }
-            if writes.is_empty() {
-                return Ok(imported);
-            }
-            self.check_capacity(writes.len())?;
-            if self.try_write(writes).await? {
-                return Ok(imported);
-            }
-        }
-        Err(KeyError::Busy)
-    }
-
-    /// A dry run of [`Registry::import_keys`].
-    pub fn preview_import(
-        &self,
-        settings: &IssueSettings,
-        keys: &[ExternalKey],
-    ) -> Result<ImportSummary, KeyError> {
-        Ok(ImportSummary::new(&self.filter_new(settings, keys)?, keys.len()))
-    }
-
-    /// The keys that are not stored yet, each with its digest.
-    fn filter_new<'k>(
-        &self,
-        settings: &IssueSettings,
-        keys: &'k [ExternalKey],
-    ) -> Result<Vec<(SecretHash, &'k ExternalKey)>, KeyError> {
-        if !settings.peppers.has_any() {
-            return Err(KeyError::NoPepper);
-        }
-        let mut seen = BTreeSet::new();
-        let mut new = Vec::new();
-        for external in keys {
-            let text = external.text.as_bytes();
-            let is_here = |sealed| IMPORTED_KEYS.get(self, &imported_id(&sealed)).is_some();
-            let is_own =
-                MintedToken::parse(&external.text).is_some_and(|own| self.find(own.id).is_some());
-            let sealed = settings.peppers.hash(text);
-            let exists = is_own || settings.peppers.hashes(text).any(is_here);
-            if !exists && seen.insert(*sealed.digest()) {
-                new.push((sealed, external));
-            }
-        }
-        Ok(new)
-    }
-
-    /// The key with this text, whether or not it is valid.
-    pub fn key_with_text(&self, settings: &IssueSettings, text: &str) -> Option<ApiKey> {
-        let own = MintedToken::parse(text).and_then(|own| self.get_key(own.id).ok());
-        let imported = || {
-            let record = |sealed| IMPORTED_KEYS.get(self, &imported_id(&sealed));
-            let record = settings.peppers.hashes(text.as_bytes()).find_map(record)?;
-            self.get_key(std::str::from_utf8(&record.value).ok()?).ok()
-        };
-        own.or_else(imported)
-    }
-
     /// The key of an ID.
     pub fn get_key(&self, id: &str) -> Result<ApiKey, KeyError> {
         self.load_key(id).map(|(_, key)| key)
@@ -332,23 +222,31 @@ impl Registry {
             |key: &ApiKey, one: &KeySecret| key.secrets.iter().any(|it| it.hash.ct_eq(&one.hash));
         let gone = before.secrets.iter().filter(|it| !has(after, it));
         let mut writes: Vec<_> = gone.filter_map(delete_lookup).collect();
-        for added in after.secrets.iter().filter(|it| it.is_imported && !has(before, it)) {
-            let id = after.id.as_bytes().to_vec();
-            writes.push(IMPORTED_KEYS.compare_and_swap(&imported_id(&added.hash), 0, Some(&id)));
+        for added in after.secrets.iter().filter(|it| it.is_imported() && !has(before, it)) {
+            writes.push(add_lookup(added, &after.id));
         }
         writes.push(self.put(after, revision));
         writes
     }
 
-    fn put(&self, key: &ApiKey, revision: u64) -> RecordWrite {
+    pub(super) fn put(&self, key: &ApiKey, revision: u64) -> RecordWrite {
         let key = &self.respell_key(key.clone(), Aliases::stored);
         API_KEYS.compare_and_swap(key.id.as_bytes(), revision, Some(key))
     }
 }
 
+/// The write that adds an imported secret's lookup record.
+pub(super) fn add_lookup(secret: &KeySecret, id: &str) -> RecordWrite {
+    let id = id.as_bytes().to_vec();
+    lookups_of(secret.origin).compare_and_swap(&imported_id(&secret.hash), 0, Some(&id))
+}
+
 /// The write that deletes an imported secret's lookup record.
 fn delete_lookup(secret: &KeySecret) -> Option<RecordWrite> {
-    secret.is_imported.then(|| IMPORTED_KEYS.delete(&imported_id(&secret.hash)))
+    if !secret.is_imported() {
+        return None;
+    }
+    Some(lookups_of(secret.origin).delete(&imported_id(&secret.hash)))
 }
 
 /// Gives a key a new secret, and returns the text for its owner.
@@ -362,13 +260,8 @@ fn add_secret(
         Some(call) => call.mint(settings, &key.id),
         None => minted::mint_with_id(&settings.prefix, &key.id)?,
     };
-    let sealed =
-        MintedToken::parse(&text).map(|minted| settings.peppers.hash(minted.secret.as_bytes()));
-    let sealed = sealed.unwrap_or(SecretHash::NONE);
-    key.secrets.insert(0, secret(sealed, false, now));
+    let origin = SecretOrigin::Minted;
+    let hash = settings.peppers.hash(&origin.hashed_bytes(&text));
+    key.secrets.insert(0, KeySecret { hash, origin, created: now, until: None });
     Ok(text)
-}
-
-const fn secret(sealed: SecretHash, is_imported: bool, created: Wall) -> KeySecret {
-    KeySecret { hash: sealed, is_imported, created, until: None }
 }

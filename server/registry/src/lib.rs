@@ -24,6 +24,7 @@ pub mod events;
 mod idempotent_issue;
 mod index;
 mod key_error;
+mod key_import;
 mod key_spec;
 mod key_store;
 mod key_uses;
@@ -72,10 +73,10 @@ pub use self::ended_rollouts::EndedRollout;
 pub use self::idempotent_issue::IdempotentIssue;
 use self::index::Index;
 pub use self::key_error::KeyError;
+pub use self::key_import::{ExternalKey, ImportSummary};
 pub use self::key_spec::{IssuedKey, KeySpec, KeyUpdate};
 use self::key_uses::UseRecorder;
 pub use self::key_uses::{KeyUse, KeyUses};
-pub use self::keys::{ExternalKey, ImportSummary};
 pub use self::plans::{Plan, PlanPage};
 pub use self::provider_scope::{ProviderScope, TokenProvider};
 pub use self::record_cache::RecordCache;
@@ -352,6 +353,11 @@ impl Registry {
             true => Err(WriteError::Full),
             false => Ok(()),
         }
+    }
+
+    /// Whether every member understands the records of this feature level.
+    fn has_level(&self, level: u32) -> bool {
+        self.meta().spec().is_some_and(|spec| spec.level() >= level)
     }
 
     /// Makes all of these writes or none; false if something was changed meanwhile.

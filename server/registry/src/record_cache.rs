@@ -14,7 +14,7 @@ use tollgate_proto::agent::{self, KnownRecord, ReadRecordsRequest, ReadRecordsRe
 use tollgate_raft::meta::Record;
 
 use super::Registry;
-use crate::tables::{CLIENTS, IMPORTED_KEYS, Kind, REVOCATIONS, Readers};
+use crate::tables::{CLIENTS, IMPORTED_KEYS, Kind, REVOCATIONS, Readers, SHA256_KEYS};
 
 /// Cached records, absent ones included: about 5 MiB.
 const RECORDS_MAX: usize = 16_384;
@@ -28,6 +28,7 @@ pub struct RecordCache {
     entries: Cache<Bytes, Entry>,
     /// These are true until a node has answered, so that no lookup is skipped.
     has_imported_keys: AtomicBool,
+    has_sha256_keys: AtomicBool,
     has_revocations: AtomicBool,
     pub(super) has_scoped_revocations: AtomicBool,
     has_clients: AtomicBool,
@@ -49,13 +50,13 @@ impl RecordCache {
     /// An empty cache. Without a node, its API keys count for `staleness_max`, and its other records
     /// for `outage_max`.
     pub fn new(staleness_max: Option<Duration>, outage_max: Option<Duration>) -> Self {
-        let [has_imported_keys, has_revocations, has_clients] = [true; 3].map(AtomicBool::new);
         Self {
             entries: Cache::new(RECORDS_MAX),
-            has_imported_keys,
-            has_revocations,
+            has_imported_keys: AtomicBool::new(true),
+            has_sha256_keys: AtomicBool::new(true),
+            has_revocations: AtomicBool::new(true),
             has_scoped_revocations: AtomicBool::new(true),
-            has_clients,
+            has_clients: AtomicBool::new(true),
             staleness_max,
             outage_max,
         }
@@ -87,6 +88,7 @@ impl RecordCache {
     /// Stores a node's response to `request`.
     pub fn store(&self, request: &ReadRecordsRequest, response: &ReadRecordsResponse) {
         self.has_imported_keys.store(response.has_imported_keys, Ordering::Relaxed);
+        self.has_sha256_keys.store(response.has_sha256_keys, Ordering::Relaxed);
         self.has_revocations.store(response.has_revocations, Ordering::Relaxed);
         self.has_scoped_revocations.store(response.has_scoped_revocations(), Ordering::Relaxed);
         self.has_clients.store(response.has_clients, Ordering::Relaxed);
@@ -120,6 +122,7 @@ impl RecordCache {
     pub(super) fn may_have(&self, prefix: u8) -> bool {
         match prefix {
             _ if prefix == IMPORTED_KEYS.prefix => self.has_imported_keys.load(Ordering::Relaxed),
+            _ if prefix == SHA256_KEYS.prefix => self.has_sha256_keys.load(Ordering::Relaxed),
             _ if prefix == REVOCATIONS.prefix => self.has_revocations.load(Ordering::Relaxed),
             _ if prefix == CLIENTS.prefix => self.has_clients.load(Ordering::Relaxed),
             _ => true,
@@ -152,6 +155,7 @@ impl Registry {
             revision: self.index.revision_of(&records),
             age: tollgate_core::time::saturating_nanos(age),
             has_imported_keys: has(IMPORTED_KEYS.prefix),
+            has_sha256_keys: has(SHA256_KEYS.prefix),
             has_revocations: has(REVOCATIONS.prefix),
             has_scoped_revocations: Some(self.has_scoped_revocations()),
             has_clients: has(CLIENTS.prefix),

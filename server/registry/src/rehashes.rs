@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
-use tollgate_auth::{ApiKey, PepperId, Rehash};
+use tollgate_auth::{ApiKey, KeySecret, PepperId, Rehash};
 use tollgate_raft::meta::LEVEL_OF_REHASHED_KEYS;
 
 use crate::Registry;
@@ -65,15 +65,14 @@ impl Registry {
     pub async fn save_rehashes(&self) {
         for _ in 0..BATCHES_MAX {
             let batch = self.rehashes.take_batch();
-            if batch.is_empty() || !self.has_rehash_level() || !self.save_batch(&batch).await {
+            // Below that level, a member would take a second hash for a rotation.
+            if batch.is_empty()
+                || !self.has_level(LEVEL_OF_REHASHED_KEYS)
+                || !self.save_batch(&batch).await
+            {
                 return;
             }
         }
-    }
-
-    /// Below that level, a member would take a second hash for a rotation.
-    fn has_rehash_level(&self) -> bool {
-        self.meta().spec().is_some_and(|spec| spec.level() >= LEVEL_OF_REHASHED_KEYS)
     }
 
     async fn save_batch(&self, batch: &[(Box<str>, Rehash)]) -> bool {
@@ -84,7 +83,7 @@ impl Registry {
                 let Ok((revision, before)) = self.load_key(id) else { continue };
                 if rehash.applies_to(&before) {
                     let after = ApiKey { secrets: rehash.after.clone(), ..before.clone() };
-                    imported += usize::from(after.secrets.iter().any(|it| it.is_imported));
+                    imported += usize::from(after.secrets.iter().any(KeySecret::is_imported));
                     writes.extend(self.replacement(&before, &after, revision));
                 }
             }
@@ -107,4 +106,4 @@ impl Registry {
 
 #[cfg(test)]
 #[path = "rehashes_tests.rs"]
-mod tests;
+pub(crate) mod tests;

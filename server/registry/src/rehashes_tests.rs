@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tollgate_auth::{ApiKeySettings, ApiKeys, AuthRequest, AuthnResult, Peppers};
+use tollgate_auth::{ApiKeySettings, ApiKeys, AuthRequest, AuthnResult, ExternalSecret, Peppers};
 use tollgate_config::IssueSettings;
 use tollgate_core::time::ManualClock;
 use tollgate_testing::block_on::BlockOn as _;
@@ -12,16 +12,16 @@ use crate::tables::IMPORTED_KEYS;
 use crate::tests::{NOW, key_spec};
 use crate::{ExternalKey, IssuedKey, KeyError, Registry};
 
-const OLD: u8 = 1;
-const NEW: u8 = 2;
+pub(crate) const OLD: u8 = 1;
+pub(crate) const NEW: u8 = 2;
 const DAY: Duration = Duration::from_secs(86_400);
 
-fn issuing(peppers: &[u8]) -> IssueSettings {
+pub(crate) fn issuing(peppers: &[u8]) -> IssueSettings {
     let peppers: Vec<_> = peppers.iter().map(|byte| vec![*byte; 32]).collect();
     IssueSettings { prefix: "tg".into(), peppers: Arc::new(Peppers::new(&peppers)) }
 }
 
-fn registry() -> Arc<Registry> {
+pub(crate) fn registry() -> Arc<Registry> {
     Registry::in_memory(Arc::new(ManualClock::default()))
 }
 
@@ -29,12 +29,16 @@ fn create(registry: &Registry, peppers: &[u8]) -> IssuedKey {
     registry.create_key(&issuing(peppers), key_spec("acme"), NOW).block_on().unwrap()
 }
 
-fn rotate(registry: &Registry, id: &str, overlap: Duration) -> Result<IssuedKey, KeyError> {
+pub(crate) fn rotate(
+    registry: &Registry,
+    id: &str,
+    overlap: Duration,
+) -> Result<IssuedKey, KeyError> {
     registry.rotate_key(&issuing(&[NEW, OLD]), id, overlap, None, NOW).block_on()
 }
 
 /// Whether a process with these peppers accepts the key.
-fn accepts(registry: &Arc<Registry>, peppers: &[u8], text: &str) -> bool {
+pub(crate) fn accepts(registry: &Arc<Registry>, peppers: &[u8], text: &str) -> bool {
     let settings = ApiKeySettings {
         provider: "keys".into(),
         prefix: "tg".into(),
@@ -47,7 +51,7 @@ fn accepts(registry: &Arc<Registry>, peppers: &[u8], text: &str) -> bool {
 }
 
 /// Uses a key on a node with these peppers, which then saves its hashes.
-fn use_key(registry: &Arc<Registry>, peppers: &[u8], text: &str) {
+pub(crate) fn use_key(registry: &Arc<Registry>, peppers: &[u8], text: &str) {
     assert!(accepts(registry, peppers, text), "{peppers:?}");
     registry.save_rehashes().block_on();
 }
@@ -55,7 +59,8 @@ fn use_key(registry: &Arc<Registry>, peppers: &[u8], text: &str) {
 #[test]
 fn used_key_works_under_either_pepper() {
     let registry = registry();
-    let imported = ExternalKey { text: "from-elsewhere".into(), spec: key_spec("acme") };
+    let secret = ExternalSecret::Text("from-elsewhere".into());
+    let imported = ExternalKey { secret, spec: key_spec("acme") };
     registry.import_keys(&issuing(&[OLD]), &[imported], NOW).block_on().unwrap();
     for text in [&create(&registry, &[OLD]).text, "from-elsewhere"] {
         assert!(!accepts(&registry, &[NEW], text));

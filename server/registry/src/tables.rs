@@ -3,7 +3,7 @@
 //! Prefixes and IDs are stored, so they never change. Snapshots and backups copy all records,
 //! whatever their kind.
 
-use tollgate_auth::{ApiKey, Client};
+use tollgate_auth::{ApiKey, Client, SecretOrigin};
 use tollgate_proto::records as message;
 
 use crate::blocks::Block;
@@ -31,6 +31,9 @@ declare_tables! {
     pub(crate) API_KEYS: ApiKey = b'k', Agents, codec::API_KEY;
     /// The IDs of imported API keys, by a 4-byte pepper ID and the 32-byte digest of their text.
     pub(crate) IMPORTED_KEYS: Vec<u8> = b'i', Agents, codec::BYTES;
+    /// The same for keys that were imported as their SHA-256. They are apart, so that a process
+    /// without such keys never computes one.
+    pub(crate) SHA256_KEYS: Vec<u8> = b'h', Agents, codec::BYTES;
     /// The last uses of API keys, by a 2-byte hash of their IDs.
     pub(crate) KEY_USES: message::KeyUses = b'u', Nodes, codec::lenient();
     /// The time from which they are complete, in one record without an ID.
@@ -79,6 +82,11 @@ impl Kind {
     pub(crate) fn of(key: &[u8]) -> Option<&'static Self> {
         KINDS.iter().find(|kind| key.first() == Some(&kind.prefix))
     }
+}
+
+/// The table in which an imported key is found by its hash.
+pub(crate) fn lookups_of(origin: SecretOrigin) -> Table<Vec<u8>> {
+    if origin == SecretOrigin::ImportedSha256 { SHA256_KEYS } else { IMPORTED_KEYS }
 }
 
 /// Whether a record only tells when API keys were used, which no request and no cache depends on.

@@ -7,14 +7,13 @@ use tollgate_auth::KeyQuota;
 use tollgate_auth::jwt::{RevocationKey as Token, Revocations as _};
 use tollgate_auth::minted::MintedToken;
 use tollgate_auth::{
-    ApiKeySettings, ApiKeys, AuthRequest, AuthnResult, CredentialError, KeyStatus, Peppers,
-    QuotaOverride, Unavailable, reasons,
+    ApiKeySettings, ApiKeys, AuthRequest, AuthnResult, CredentialError, ExternalSecret, KeyStatus,
+    Peppers, QuotaOverride, SecretOrigin, Unavailable, reasons,
 };
 use tollgate_config::IssueSettings;
 use tollgate_core::time::{ManualClock, Wall};
 use tollgate_testing::block_on::BlockOn as _;
 
-use super::keys::ImportSummary;
 use super::*;
 
 pub(super) const NOW: Wall = Wall::from_nanos(1_700_000_000_000_000_000);
@@ -117,7 +116,10 @@ fn rotated_secret_expires_after_overlap() {
 fn imported_keys_deduplicate_and_rotate() {
     let registry = registry();
     let issuing = issuing();
-    let foreign = |text: &str| ExternalKey { text: text.to_owned(), spec: key_spec("acme") };
+    let foreign = |text: &str| ExternalKey {
+        secret: ExternalSecret::Text(text.into()),
+        spec: key_spec("acme"),
+    };
     let keys = [foreign("sk-first-key"), foreign("sk-second-key"), foreign("sk-first-key")];
     let unsafe_one = registry.import_keys(&IssueSettings::default(), &keys, NOW).block_on();
     assert!(matches!(unsafe_one, Err(KeyError::NoPepper)));
@@ -140,7 +142,7 @@ fn imported_keys_deduplicate_and_rotate() {
     }
     let gone = verify(&registry, "sk-first-key", NOW);
     assert_eq!(gone, AuthnResult::Invalid(CredentialError::Key(reasons::UNKNOWN_KEY)));
-    assert!(!registry.has_imported());
+    assert!(!registry.has_imported(SecretOrigin::ImportedText));
 }
 
 #[test]
@@ -337,7 +339,8 @@ fn full_store_accepts_only_revocations() {
     registry.set_store(FullStore(MemoryStore::new(registry.watcher_factory()())));
     let created = registry.create_key(&issuing(), key_spec("acme"), NOW).block_on();
     assert!(matches!(created, Err(KeyError::NotWritten(WriteError::Full))), "{created:?}");
-    let foreign = ExternalKey { text: "somebody else's key".into(), spec: key_spec("acme") };
+    let secret = ExternalSecret::Text("somebody else's key".into());
+    let foreign = ExternalKey { secret, spec: key_spec("acme") };
     let taken = registry.import_keys(&issuing(), &[foreign], NOW).block_on();
     assert!(matches!(taken, Err(KeyError::NotWritten(WriteError::Full))), "{taken:?}");
     let revoked =

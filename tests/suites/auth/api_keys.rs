@@ -236,13 +236,15 @@ async fn key_secrets_never_leak() -> anyhow::Result<()> {
     let (id, first) = create(node, &["--client", "acme"])?;
     let (_, second) = issued(&node.run_json(&["keys", "rotate", &id])?)?;
     let imported = "sk_live_made_by_somebody_else_0123456789".to_owned();
+    let hashed = "sk_live_known_only_by_its_hash_0123456789".to_owned();
+    let sha256 = "e8abce04ccf1a6028878d85c22010c7c4361d062bcc83fe8978471690d674e87";
     let list = cluster.dir().join("keys.csv");
-    fs::write(&list, format!("key,client\n{imported},beta\n"))?;
+    fs::write(&list, format!("key,sha256,client\n{imported},,beta\n,{sha256},gamma\n"))?;
     let list_text = list.display().to_string();
     let reported = node.run_json(&["keys", "import", &list_text])?;
-    ensure!(reported["imported"] == 1, "{reported}");
+    ensure!(reported["imported"] == 2, "{reported}");
     fs::remove_file(&list)?;
-    let texts = [first, second, imported];
+    let texts = [first, second, imported, hashed];
     let mut responses = vec![
         node.run_json(&["keys", "list"])?.to_string(),
         node.run_json(&["keys", "show", &id])?.to_string(),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tollgate_auth::KeyStatus;
 
 use crate::endpoint::{AFTER, DRY_RUN, ErrorDoc, Kind, PAGE_SIZE, Param, operations};
+use crate::keys::{ExternalSecret, parse_secret, validate_secret};
 use crate::view;
 
 const NO_KEY: ErrorDoc = (404, "`no_key`: no API key has this ID.");
@@ -180,9 +181,33 @@ pub struct ImportKeysRequest {
 #[serde(deny_unknown_fields)]
 pub struct ImportEntry {
     /// The exact secret: 8 to 1,024 printable characters, without spaces or commas.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub key: String,
+    /// In place of `key`, the SHA-256 of the whole key, in hexadecimal, base64 or base64url.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub sha256: String,
     /// The key's metadata.
     pub of: CreateKeyRequest,
+}
+
+impl ImportEntry {
+    /// The entry for a key with this secret.
+    pub fn new(secret: &ExternalSecret, of: CreateKeyRequest) -> Self {
+        match secret {
+            ExternalSecret::Text(text) => Self { key: text.clone(), sha256: String::new(), of },
+            ExternalSecret::Sha256(it) => Self { key: String::new(), sha256: it.to_base64(), of },
+        }
+    }
+
+    /// The entry's secret.
+    ///
+    /// # Errors
+    /// Why it has no valid one. The flag admits texts that look like placeholders.
+    pub fn secret(&self, allow_placeholders: bool) -> Result<ExternalSecret, String> {
+        let secret = parse_secret(&self.key, &self.sha256)?;
+        validate_secret(&secret, allow_placeholders)?;
+        Ok(secret)
+    }
 }
 
 // Omits the secret.

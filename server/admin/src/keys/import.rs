@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tollgate_admin_api::keys::{IMPORTED_MAX, validate_key_text};
+use tollgate_admin_api::keys::IMPORTED_MAX;
 use tollgate_admin_api::op::{self, ImportEntry, ImportKeysRequest};
 use tollgate_admin_api::view::KeysImported;
 use tollgate_auth::{ApiKey, KeyStatus};
@@ -52,9 +52,9 @@ impl KeyHandler<'_> {
         let mut all = Vec::new();
         let mut first_uses = BTreeMap::new();
         for (at, (key, lifetime)) in keys.iter().zip(lifetimes).enumerate() {
-            let first = *first_uses.entry(&key.text).or_insert(at);
+            let first = *first_uses.entry(key.secret.digest()).or_insert(at);
             let warning =
-                match self.registry.key_with_text(&active.authorization.issuing, &key.text) {
+                match self.registry.key_with_secret(&active.authorization.issuing, &key.secret) {
                     _ if first < at => {
                         Some(format!("skipped a duplicate of the API key at index {first}"))
                     }
@@ -82,24 +82,24 @@ impl KeyHandler<'_> {
         let (active, now) = (self.decider.active(), self.decider.ledger().wall());
         let issuing = &active.authorization.issuing;
         let validator = KeyValidator::new(&active, now);
-        let validate = |(at, ImportEntry { key, of }): (usize, ImportEntry)| {
-            let text = validate_key_text(&key, allow_placeholders).map_err(ApiError::bad_request);
-            let spec = text.and_then(|()| validator.spec(of));
-            let spec = spec.and_then(|spec| match self.registry.key_with_text(issuing, &key) {
-                Some(ApiKey { client: owner, .. }) if owner != spec.client => Err(
-                    ApiError::conflict(format!("this API key already belongs to client `{owner}`")),
-                ),
-                Some(_) => Ok(spec),
-                None => self.check_new_key(&spec).map(|()| spec),
-            });
-            let spec = spec.map_err(|error| error.at(&format!("keys[{at}]")))?;
-            Ok(ExternalKey { text: key, spec })
+        let validate = |entry: ImportEntry| {
+            let secret = entry.secret(allow_placeholders).map_err(ApiError::bad_request)?;
+            let spec = validator.spec(entry.of)?;
+            match self.registry.key_with_secret(issuing, &secret) {
+                Some(ApiKey { client: owner, .. }) if owner != spec.client => {
+                    let message = format!("this API key already belongs to client `{owner}`");
+                    return Err(ApiError::conflict(message));
+                }
+                Some(_) => {}
+                None => self.check_new_key(&spec)?,
+            }
+            Ok(ExternalKey { secret, spec })
         };
         let (mut valid, mut invalid) = (Vec::with_capacity(keys.len()), Vec::new());
-        for key in keys.into_iter().enumerate() {
-            match validate(key) {
+        for (at, entry) in keys.into_iter().enumerate() {
+            match validate(entry) {
                 Ok(key) => valid.push(key),
-                Err(error) => invalid.push(error),
+                Err(error) => invalid.push(error.at(&format!("keys[{at}]"))),
             }
         }
         ApiError::combine(invalid, MESSAGES_MAX).map_or(Ok(valid), Err)

@@ -371,7 +371,7 @@ fn row(key: &ApiKey, now: Wall) -> KeyRow {
             .map(|secret| SecretRow {
                 created_at: rfc3339(secret.created),
                 ends_at: secret.until.map(rfc3339),
-                is_imported: secret.is_imported,
+                is_imported: secret.is_imported(),
             })
             .collect(),
         warnings: Vec::new(),

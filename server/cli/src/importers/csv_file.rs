@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::io::{Read as _, Take};
 use std::path::Path;
 
+use tollgate_admin_api::keys::parse_secret;
 use tollgate_config::{Issue, Issues, Report, did_you_mean, excerpt};
 
 use super::keys::{KEYS_MAX, KeyEntry, KeyFile, KeyMetadata};
-use super::missing::may_be_missing;
+use super::missing::{is_missing, may_be_missing};
 use super::restriction::{Restriction, Validity, networks};
 use super::text_file::read_text;
 
@@ -24,8 +25,11 @@ const INVALID_ROWS_MAX: usize = 1_000;
 const SIGNIFICANT_DIGITS: usize = 15;
 
 /// Headings of the columns that are imported, in any case and order.
-const HEADINGS: [&str; 8] =
-    ["key", "client", "name", "user", "tier", "roles", "scopes", "expires_seconds"];
+const HEADINGS: [&str; 9] =
+    ["key", "sha256", "client", "name", "user", "tier", "roles", "scopes", "expires_seconds"];
+
+/// Headings that other systems give a key's hash, without saying which hash it is.
+const HASH_HEADINGS: [&str; 5] = ["hash", "key_hash", "hashed_key", "token_hash", "api_key_hash"];
 
 /// Reads the keys of a CSV file. Spreadsheets may use `;` or tabs as the delimiter, and add a BOM.
 /// `now` is the Unix time.
@@ -47,7 +51,8 @@ pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Resul
     let at_line = |line, reason| Issue::with_file(&source, format!("line {line}: {reason}"));
     let mut record = csv::StringRecord::new();
     read_row(&mut lines, &mut record).map_err(|reason| at_line(top, reason))?;
-    let headings = headings(&record);
+    let mut headings = headings(&record);
+    let guess = guess_hash_column(&mut headings);
     let mut issues = Issues::default();
     for reason in validate_headings(&headings) {
         issues.push(at_line(top, reason));
@@ -56,6 +61,7 @@ pub(crate) fn csv_keys(file: &Path, allow_placeholders: bool, now: u64) -> Resul
         return Err(report);
     }
     let (mut imported, mut issues) = (KeyFile::default(), Issues::default());
+    imported.notes.extend(guess.map(|note| format!("line {top}: {note}")));
     let others = other_columns(&headings);
     imported.notes.extend(others.iter().map(|column| format!("line {top}: {}", column.note())));
     let mut invalid = 0;
@@ -113,6 +119,10 @@ impl OtherColumn<'_> {
         let effect = match self.restriction {
             Some(Restriction::Expiry) => "is imported as each key's expiry time".to_owned(),
             Some(Restriction::Addresses) => "is imported as each key's networks".to_owned(),
+            Some(Restriction::UsesLeft) => {
+                "is only used to skip keys without uses; give the others credits to limit them"
+                    .to_owned()
+            }
             Some(_) => "is only used to skip inactive keys".to_owned(),
             None => match did_you_mean(self.heading, HEADINGS) {
                 Some(help) => format!("is ignored; {help}"),
@@ -209,6 +219,20 @@ fn headings(line: &csv::StringRecord) -> Vec<String> {
     headings
 }
 
+/// Takes a column of hashes as `sha256` if the file has no better source of keys. Returns a note.
+fn guess_hash_column(headings: &mut [String]) -> Option<String> {
+    if headings.iter().any(|heading| heading == "key" || heading == "sha256") {
+        return None;
+    }
+    let heading = headings.iter_mut().find(|it| HASH_HEADINGS.contains(&it.as_str()))?;
+    let note = format!(
+        "guessing that column `{heading}` has the SHA-256 of each whole key; try one key after the \
+         import, because a salted hash matches none, or name the column `sha256` if you are sure"
+    );
+    "sha256".clone_into(heading);
+    Some(note)
+}
+
 /// Errors in the headings, without quoting unknown ones: if the header row is missing, they are keys.
 fn validate_headings(headings: &[String]) -> Vec<String> {
     let mut errors = Vec::new();
@@ -218,17 +242,22 @@ fn validate_headings(headings: &[String]) -> Vec<String> {
             errors.push(format!("duplicate heading `{heading}` in column {}", index + 1));
         }
     }
-    for required in ["key", "client"] {
-        if !headings.iter().any(|heading| heading == required) {
-            let valid = HEADINGS.join(", ");
-            errors.push(format!("missing column `{required}`; supported columns: {valid}"));
-        }
+    let has = |name: &str| headings.iter().any(|heading| heading == name);
+    let valid = HEADINGS.join(", ");
+    if !has("key") && !has("sha256") {
+        errors.push(format!("missing column `key` or `sha256`; supported columns: {valid}"));
+    }
+    if !has("client") {
+        errors.push(format!("missing column `client`; supported columns: {valid}"));
     }
     errors
 }
 
 fn parse_row(headings: &[String], record: &csv::StringRecord) -> Result<KeyEntry, String> {
-    let (mut key, mut metadata, mut error) = (String::new(), KeyMetadata::default(), None);
+    let mut key = "";
+    let mut sha256 = "";
+    let mut metadata = KeyMetadata::default();
+    let mut error = None;
     for (heading, value) in headings.iter().zip(record) {
         // Spreadsheets use this form to keep a number as text.
         let text = value.strip_prefix("=\"").and_then(|value| value.strip_suffix('"'));
@@ -254,7 +283,9 @@ fn parse_row(headings: &[String], record: &csv::StringRecord) -> Result<KeyEntry
                      column as text in the spreadsheet and export it again"
                 ));
             }
-            "key" => value.clone_into(&mut key),
+            "key" => key = value,
+            "sha256" if is_missing(value) => {}
+            "sha256" => sha256 = value,
             "client" => value.clone_into(&mut metadata.client),
             "name" => value.clone_into(&mut metadata.name),
             "user" => value.clone_into(&mut metadata.user),
@@ -263,17 +294,20 @@ fn parse_row(headings: &[String], record: &csv::StringRecord) -> Result<KeyEntry
             _ => metadata.scopes = words(),
         }
     }
+    if is_missing(key) && !sha256.is_empty() {
+        key = "";
+    }
     let has_others = record.iter().skip(headings.len()).any(|value| !value.is_empty());
     let reason = if record.len() < headings.len() || has_others {
         format!("expected {} columns as in the header row, found {}", headings.len(), record.len())
     } else if let Some(error) = error {
         error
-    } else if key.is_empty() {
-        "`key` must not be empty".to_owned()
-    } else if metadata.client.is_empty() {
-        "`client` must not be empty".to_owned()
     } else {
-        return Ok(KeyEntry { line: 0, key, metadata });
+        match parse_secret(key, sha256) {
+            Err(reason) => reason,
+            Ok(_) if metadata.client.is_empty() => "`client` must not be empty".to_owned(),
+            Ok(key) => return Ok(KeyEntry { line: 0, key, metadata }),
+        }
     };
     Err(metadata.with_client(&reason))
 }
@@ -299,8 +333,8 @@ fn is_scientific(text: &str) -> bool {
 /// Warns if a spreadsheet may have altered numeric keys: it drops leading zeros, and zeroes digits
 /// after the fifteenth.
 fn mangled_keys_note(keys: &[KeyEntry]) -> Option<String> {
-    let is_number = |key: &&str| key.bytes().all(|byte| byte.is_ascii_digit());
-    let numbers = || keys.iter().map(|key| key.key.as_str()).filter(is_number);
+    let is_number = |key: &&str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_digit());
+    let numbers = || keys.iter().map(KeyEntry::text).filter(is_number);
     let first = numbers().next()?.len();
     let is_cut =
         numbers().any(|key| key.len() != first) && !numbers().any(|key| key.starts_with('0'));

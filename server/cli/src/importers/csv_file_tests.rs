@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use tollgate_admin_api::keys::{ExternalSecret, KeyDigest};
+
 use super::*;
 
 /// 2023-11-14T22:13:20Z.
@@ -18,7 +20,7 @@ fn read(text: &[u8]) -> Result<KeyFile, String> {
 fn keys(text: &str) -> Vec<(String, String)> {
     let KeyFile { keys, .. } =
         read(text.as_bytes()).unwrap_or_else(|reason| panic!("{text:?}: {reason}"));
-    keys.into_iter().map(|key| (key.key, key.metadata.client)).collect()
+    keys.into_iter().map(|key| (key.text().to_owned(), key.metadata.client)).collect()
 }
 
 #[test]
@@ -48,7 +50,7 @@ fn every_spreadsheet_export_format_is_read() {
     ] {
         let KeyFile { keys, notes, .. } = read(&text).unwrap();
         assert_eq!((keys.len(), notes.len()), (1, 0), "{text:?}");
-        assert_eq!((keys[0].key.as_str(), &keys[0].metadata), ("secret-1", &expected), "{text:?}");
+        assert_eq!((keys[0].text(), &keys[0].metadata), ("secret-1", &expected), "{text:?}");
     }
 }
 
@@ -205,7 +207,7 @@ secret-1,a,,
 ";
     let KeyFile { keys, notes, .. } = read(text.as_bytes()).unwrap();
     let [key] = &keys[..] else { panic!("{keys:?}") };
-    assert_eq!((&*key.key, key.metadata.expires_seconds), ("secret-1", 60));
+    assert_eq!((key.text(), key.metadata.expires_seconds), ("secret-1", 60));
     for line in 3..=6 {
         let start = format!("line {line}: ");
         assert!(notes.iter().any(|note| note.starts_with(&start)), "{notes:?}");
@@ -276,5 +278,50 @@ fn networks_stay_with_their_key() {
         let keys = read(text.as_bytes()).unwrap().keys;
         let networks = keys.iter().map(|it| it.metadata.to_request("").allow_from.join(" "));
         assert_eq!(Vec::from_iter(networks), ["10.0.0.0/8 ::1", ""]);
+    }
+}
+
+fn digest(key: &str) -> String {
+    KeyDigest::of(key).to_base64()
+}
+
+#[test]
+fn table_of_hashes_keeps_its_restrictions() {
+    let text = format!(
+        "id,hash,start,client,enabled,deleted_at_m,remaining_requests\n\
+         key_1,{}=,sk_1,acme,1,NULL,NULL\n\
+         key_2,{}=,sk_2,acme,0,NULL,NULL\n\
+         key_3,{}=,sk_3,acme,1,1690000000000,NULL\n\
+         key_4,{}=,sk_4,acme,1,NULL,0\n",
+        digest("secret-1"),
+        digest("secret-2"),
+        digest("secret-3"),
+        digest("secret-4"),
+    );
+    let KeyFile { keys, notes, .. } = read(text.as_bytes()).unwrap();
+    assert_eq!(keys.len(), 1);
+    assert_eq!(keys[0].key, ExternalSecret::Sha256(KeyDigest::of("secret-1")));
+    assert!(notes[0].contains("guessing that column `hash`"), "{notes:?}");
+}
+
+#[test]
+fn key_and_its_hash_are_one_key() {
+    let hash = digest("secret-1");
+    let text = format!("key,sha256,client\nsecret-1,NULL,acme\nNULL,{hash},acme\n");
+    assert_eq!(keys(&text), [("secret-1".to_owned(), "acme".to_owned())]);
+    let shared = format!("key,sha256,client\nsecret-1,,acme\n,{hash},beta\n");
+    assert!(read(shared.as_bytes()).unwrap_err().contains("have the same API key"));
+}
+
+#[test]
+fn unusable_hashes_name_their_cause() {
+    for (key, hash, cause) in [
+        ("", "$2b$12$abcdefghijklmnopqrstuv".to_owned(), "29 characters is no SHA-256"),
+        ("", digest(""), "an empty key"),
+        ("secret-1", digest("secret-1-and-its-rest"), "not the SHA-256 of `key`"),
+    ] {
+        let error = read(format!("key,sha256,client\n{key},{hash},acme\n").as_bytes()).unwrap_err();
+        assert!(error.contains(cause), "{error}");
+        assert!(!error.contains(&hash), "{error}");
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tollgate_admin_api::keys::{validate_count, validate_field, validate_key_text};
+use tollgate_admin_api::keys::{
+    ExternalSecret, KeyDigest, validate_count, validate_field, validate_secret,
+};
 use tollgate_admin_api::op::CreateKeyRequest;
 use tollgate_admin_api::placeholder::Placeholder;
 use tollgate_config::{Issue, Issues, Report, excerpt};
@@ -18,8 +20,8 @@ pub(crate) struct KeyFile {
     pub(crate) keys: Vec<KeyEntry>,
     /// Notes on the entries that were not imported.
     pub(crate) notes: Vec<String>,
-    /// The texts of blocked and expired keys.
-    inactive: BTreeSet<String>,
+    /// The blocked and expired keys.
+    inactive: BTreeSet<KeyDigest>,
     /// The notes that are given only for their first line.
     noted: BTreeSet<String>,
 }
@@ -34,8 +36,7 @@ impl KeyFile {
         mut key: KeyEntry,
         allow_placeholders: bool,
     ) -> Result<(), String> {
-        let KeyMetadata { client, name, user, tier, roles, scopes, .. } = &mut key.metadata;
-        for (field, text) in [("key", &key.key), ("client", &*client)] {
+        for (field, text) in [("key", key.text()), ("client", key.metadata.client.as_str())] {
             if is_missing(text) && !allow_placeholders {
                 return Err(format!(
                     "`{field}` is `{text}`, which marks a missing value; fill it in, or remove the \
@@ -43,6 +44,7 @@ impl KeyFile {
                 ));
             }
         }
+        let KeyMetadata { client, name, user, tier, roles, scopes, .. } = &mut key.metadata;
         let mut is_kept = |field: &str, text: &str| {
             let is_kept = field == "client" || !is_missing(text);
             if may_be_missing(text) {
@@ -75,7 +77,7 @@ impl KeyFile {
     /// Notes that a key is not imported, because it did not work in the other system.
     pub(super) fn skip(&mut self, key: KeyEntry, reason: &str) {
         self.notes.push(key.note(&format!("skipped key: {reason}")));
-        self.inactive.insert(key.key);
+        self.inactive.insert(key.key.digest());
     }
 
     /// Whether the file has any key, active or not.
@@ -94,12 +96,13 @@ impl KeyFile {
         let mut first_lines = BTreeMap::new();
         let inactive = std::mem::take(&mut self.inactive);
         self.keys.retain(|key| {
-            let reason = match first_lines.get(&key.key) {
-                _ if inactive.contains(&key.key) => {
+            let digest = key.key.digest();
+            let reason = match first_lines.get(&digest) {
+                _ if inactive.contains(&digest) => {
                     "another entry marks the same key as inactive".to_owned()
                 }
                 Some(line) => format!("duplicate of the key on line {line}"),
-                None => return first_lines.insert(key.key.clone(), key.line).is_none(),
+                None => return first_lines.insert(digest, key.line).is_none(),
             };
             self.notes.push(key.note(&format!("skipped key: {reason}")));
             false
@@ -115,12 +118,19 @@ tollgate_core::partial_debug!(KeyFile { keys, notes, .. });
 pub(crate) struct KeyEntry {
     /// The line in the file, counted from 1.
     pub(crate) line: u64,
-    /// The secret, as clients send it.
-    pub(crate) key: String,
+    pub(crate) key: ExternalSecret,
     pub(crate) metadata: KeyMetadata,
 }
 
 impl KeyEntry {
+    /// The key as clients send it; empty if the file has only its hash.
+    pub(super) fn text(&self) -> &str {
+        match &self.key {
+            ExternalSecret::Text(text) => text,
+            ExternalSecret::Sha256(_) => "",
+        }
+    }
+
     /// A note about this key, with its line and client.
     pub(super) fn note(&self, text: &str) -> String {
         format!("line {}: {}", self.line, self.metadata.with_client(text))
@@ -186,7 +196,7 @@ impl KeyMetadata {
 fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
     let mut clients = BTreeMap::new();
     for KeyEntry { key, metadata, line } in keys {
-        let first = *clients.entry(key).or_insert(&metadata.client);
+        let first = *clients.entry(key.digest()).or_insert(&metadata.client);
         if *first != metadata.client {
             let message = format!(
                 "line {line}: clients `{}` and `{}` have the same API key; remove one entry",
@@ -203,7 +213,7 @@ fn validate_all(source: &str, keys: &[KeyEntry], issues: &mut Issues) {
 /// # Errors
 /// The reason and the key's client, never the key.
 fn validate_key(key: &KeyEntry, allow_placeholders: bool) -> Result<(), String> {
-    validate_key_text(&key.key, allow_placeholders)
+    validate_secret(&key.key, allow_placeholders)
         .and_then(|()| validate_metadata(&key.metadata, allow_placeholders))
         .map_err(|reason| key.metadata.with_client(&reason))
 }

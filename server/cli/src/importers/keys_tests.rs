@@ -37,7 +37,7 @@ fn kong_consumers_import_keys_and_groups() {
     let KeyFile { keys, notes, .. } = kong_keys(&path, false, NOW).unwrap();
     let found: Vec<_> = keys
         .iter()
-        .map(|key| (key.key.as_str(), key.metadata.client.as_str(), &*key.metadata.roles[0]))
+        .map(|key| (key.text(), key.metadata.client.as_str(), &*key.metadata.roles[0]))
         .collect();
     let expected = [
         ("secret-1", "acme", "writers"),
@@ -64,7 +64,7 @@ fn kong_consumers_import_keys_and_groups() {
 fn non_finite_number_key_stays_text() {
     let text = "consumers: [{username: a, keyauth_credentials: [{key: 12345678e9012345}]}]";
     let (_dir, path) = file("kong.yaml", text.as_bytes());
-    assert_eq!(kong_keys(&path, false, NOW).unwrap().keys[0].key, "12345678e9012345");
+    assert_eq!(kong_keys(&path, false, NOW).unwrap().keys[0].text(), "12345678e9012345");
 }
 
 /// YAML reads unquoted digits as a number. That fails the whole import.
@@ -272,4 +272,30 @@ fn a_placeholder_never_becomes_a_key() {
         assert!(report.contains("line 2: `") && report.contains('$'), "{report}");
         assert_eq!(csv_keys(&path, true, NOW).unwrap().keys.len(), 1);
     }
+}
+
+#[test]
+fn kong_keys_reach_no_further_addresses() {
+    let text = "
+consumer_groups:
+  - {name: office, plugins: [{name: ip-restriction, config: {allow: [10.0.0.0/8]}}]}
+consumers:
+  - {username: member, groups: [{name: office}], keyauth_credentials: [{key: secret-1}]}
+  - {username: other, keyauth_credentials: [{key: secret-2}]}
+  - username: denied
+    keyauth_credentials: [{key: secret-3}]
+    plugins: [{name: ip-restriction, config: {deny: [192.0.2.1]}}]
+  - username: own
+    groups: [{name: office}]
+    keyauth_credentials: [{key: secret-4}]
+    plugins: [{name: ip-restriction, config: {allow: [10.1.1.1]}}]
+";
+    let (_dir, path) = file("kong.yaml", text.as_bytes());
+    let KeyFile { keys, notes, .. } = kong_keys(&path, false, NOW).unwrap();
+    let found: Vec<_> = keys
+        .iter()
+        .map(|key| format!("{}: {}", key.text(), key.metadata.allow_from.join(" ")))
+        .collect();
+    assert_eq!(found, ["secret-1: 10.0.0.0/8", "secret-2: ", "secret-4: 10.1.1.1"]);
+    assert!(notes.iter().any(|note| note.contains("denies the consumer some")), "{notes:?}");
 }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
+use tollgate_admin_api::keys::ExternalSecret;
 use tollgate_config::{Document, Issue, Issues, KeyPath, Report, excerpt, read_document};
 
 use super::Field;
@@ -74,6 +75,8 @@ struct Consumer<'a> {
     metadata: KeyMetadata,
     /// The groups that the consumer is in.
     groups: Vec<&'a str>,
+    /// The networks to which its groups are confined.
+    group_networks: Vec<String>,
     /// Why Kong rejects its requests.
     blocked: Option<String>,
     has_keys: bool,
@@ -158,6 +161,7 @@ impl<'a> KongReader<'a> {
             line: self.document.locate(path).line,
             metadata: KeyMetadata { client, name, ..KeyMetadata::default() },
             groups: consumer.get("groups").list().flat_map(Field::references).collect(),
+            group_networks: Vec::new(),
             blocked: self.blocking_field(consumer),
             has_keys: false,
         });
@@ -216,14 +220,21 @@ impl<'a> KongReader<'a> {
             ),
         };
         let networks = plugin.networks();
-        for consumer in self.consumers[members.clone()].iter_mut().filter(|_| !networks.is_empty())
-        {
-            consumer.metadata.allow_from.extend_from_slice(&networks);
+        if !networks.is_empty() {
+            for consumer in &mut self.consumers[members.clone()] {
+                // As in Kong, a consumer's own list replaces that of its group.
+                let is_of_group = matches!(plugin.scope, Scope::Group(_));
+                if is_of_group && plugin.covers(&consumer.groups) {
+                    consumer.group_networks.extend_from_slice(&networks);
+                } else if !is_of_group {
+                    consumer.metadata.allow_from.extend_from_slice(&networks);
+                }
+            }
         }
         for consumer in self.consumers[members].iter_mut().filter(|_| plugin.may_block()) {
             if plugin.blocks(&consumer.groups, &consumer.metadata.roles, acls) {
-                consumer.blocked =
-                    Some(format!("plugin `{name}` on line {line} blocks the consumer"));
+                let effect = plugin.blocking_effect();
+                consumer.blocked = Some(format!("plugin `{name}` on line {line} {effect}"));
             }
         }
         let help = plugin.help();
@@ -235,10 +246,14 @@ impl<'a> KongReader<'a> {
         self.consumers[owner].has_keys = true;
         let path = path.key("key");
         let position = self.document.locate(&path);
+        let mut metadata = self.consumers[owner].metadata.clone();
+        if metadata.allow_from.is_empty() {
+            metadata.allow_from.clone_from(&self.consumers[owner].group_networks);
+        }
         let entry = KeyEntry {
             line: position.line.into(),
-            key: key.get("key").scalar(),
-            metadata: self.consumers[owner].metadata.clone(),
+            key: ExternalSecret::Text(key.get("key").scalar()),
+            metadata,
         };
         match self.consumers[owner].blocked.clone().or_else(|| self.blocking_field(key)) {
             _ if !key.get("key").is_present() => {

@@ -89,7 +89,34 @@ pub(super) fn group_names<'a>(root: Field<'a>, reference: Field<'a>) -> Vec<&'a 
 impl<'a> Plugin<'a> {
     /// Whether the plugin is of a kind that blocks consumers.
     pub(super) fn may_block(&self) -> bool {
-        self.is_enabled(TERMINATION) || self.is_enabled(ACL)
+        self.is_enabled(TERMINATION) || self.is_enabled(ACL) || self.denies_networks()
+    }
+
+    /// Why the keys of a consumer that the plugin blocks are skipped, as the end of a sentence.
+    pub(super) fn blocking_effect(&self) -> &'static str {
+        if self.denies_networks() {
+            "denies the consumer some addresses, but a key can only list allowed ones; block them \
+             with `tollgate blocks`, remove the `deny` list, and import again"
+        } else {
+            "blocks the consumer"
+        }
+    }
+
+    /// Whether a consumer in the plugin's scope that has these consumer groups is affected.
+    pub(super) fn covers(&self, groups: &[&str]) -> bool {
+        match &self.scope {
+            Scope::Group(names) => names.iter().any(|name| groups.contains(name)),
+            _ => true,
+        }
+    }
+
+    /// Whether the plugin restricts the addresses of certain consumers, and not those of routes.
+    fn restricts_consumers(&self) -> bool {
+        self.is_enabled(IP_RESTRICTION) && !matches!(self.scope, Scope::Everybody)
+    }
+
+    fn denies_networks(&self) -> bool {
+        self.restricts_consumers() && DENY.iter().any(|name| !self.config(name).is_empty())
     }
 
     /// Whether the plugin has this name and is enabled.
@@ -104,7 +131,8 @@ impl<'a> Plugin<'a> {
     /// would open them. One for everybody takes routes out of service, and says nothing about keys.
     pub(super) fn blocks(&self, groups: &[&str], roles: &[String], acls: &[&Self]) -> bool {
         match &self.scope {
-            Scope::Group(names) if !names.iter().any(|name| groups.contains(name)) => false,
+            _ if !self.covers(groups) => false,
+            _ if self.denies_networks() => true,
             Scope::Everybody if self.name == TERMINATION => false,
             // With a trigger, it acts only on requests that ask for it.
             _ if self.name == TERMINATION => self.config("trigger").is_empty(),
@@ -135,11 +163,12 @@ impl<'a> Plugin<'a> {
         if own.is_present() { own } else { self.shared.get(name) }
     }
 
-    /// The networks to which the plugin confines one consumer.
+    /// The networks to which the plugin confines the consumers that it covers.
     pub(super) fn networks(&self) -> Vec<String> {
-        let is_own = matches!(self.scope, Scope::Nested(_) | Scope::Consumer(_));
-        let lists = ALLOW.into_iter().filter(|_| is_own && self.is_enabled(IP_RESTRICTION));
-        lists.flat_map(|name| self.config(name).list()).map(Field::scalar).collect()
+        if !self.restricts_consumers() {
+            return Vec::new();
+        }
+        ALLOW.into_iter().flat_map(|name| self.config(name).list()).map(Field::scalar).collect()
     }
 
     /// The plugin's replacement in Tollgate, as the end of a sentence.
@@ -148,9 +177,10 @@ impl<'a> Plugin<'a> {
             (name, Scope::Nested(_) | Scope::Consumer(_)) if name.starts_with("rate-limiting") => {
                 "; set a client's own quota with `tollgate keys update ID --limit LIMIT=RATE`"
             }
-            (IP_RESTRICTION, Scope::Nested(_) | Scope::Consumer(_)) => {
-                "; its keys get its `allow` list as their networks, but not its `deny` list"
+            (IP_RESTRICTION, Scope::Everybody) => {
+                "; it belongs to routes, so check the client's address in each route's `allow`"
             }
+            (IP_RESTRICTION, _) => "; its keys get its `allow` list as their networks",
             (ACL, _) => {
                 "; ACL groups become roles, so check `identity.roles` in each route's `allow`"
             }

@@ -31,6 +31,13 @@ const BLOCKING: [&str; 13] = [
     "canceled",
 ];
 
+/// Unkey's `deleted_at_m` is a time in milliseconds.
+const BLOCKING_SUFFIXES: [&str; 9] =
+    ["", "at", "atm", "atms", "on", "date", "time", "timestamp", "since"];
+
+/// Fields that count down with each use of a key.
+const USES_LEFT: [&str; 4] = ["remaining", "remainingrequests", "remaininguses", "usesleft"];
+
 /// Parts of the names of fields that list a key's networks.
 const ADDRESSES: [&str; 6] =
     ["allowfrom", "allowedip", "allowedcidr", "allowednetwork", "ipallowlist", "ipwhitelist"];
@@ -62,6 +69,8 @@ pub(super) enum Restriction {
     Start,
     /// The field lists the only addresses from which the key works.
     Addresses,
+    /// The field is the number of requests that the key may still make.
+    UsesLeft,
 }
 
 /// Whether a key works.
@@ -82,7 +91,7 @@ impl Restriction {
         let name = prefixes.iter().fold(&*name, |name, it| name.strip_prefix(it).unwrap_or(name));
         let is_blocking = |word: &&str| {
             let suffix = name.strip_prefix(word);
-            suffix.is_some_and(|suffix| ["", "at", "on", "date", "since"].contains(&suffix))
+            suffix.is_some_and(|suffix| BLOCKING_SUFFIXES.contains(&suffix))
         };
         let is_part = |word: &&str| name.contains(word);
         if name == "status" || ENABLING.contains(&name) {
@@ -97,6 +106,8 @@ impl Restriction {
             Some(Self::Start)
         } else if ADDRESSES.iter().any(is_part) || name == "networks" {
             Some(Self::Addresses)
+        } else if USES_LEFT.contains(&name) {
+            Some(Self::UsesLeft)
         } else {
             (name.ends_with("status") || name.ends_with("state")).then_some(Self::PossibleState)
         }
@@ -118,6 +129,7 @@ impl Restriction {
             // An unreadable start is most often a record of the past, in a local format.
             Self::Start => unix_seconds(value).is_ok_and(|start| start > now),
             Self::Addresses => !["*", "any", "[]", "0.0.0.0/0"].contains(&word),
+            Self::UsesLeft => word == "0",
             // Tyk writes both numbers for a key that never expires.
             Self::Expiry if ["0", "-1", "never"].contains(&word) => false,
             Self::Expiry => return Ok(Validity::until(unix_seconds(value)?, now)),
@@ -185,6 +197,9 @@ mod tests {
             ("is_inactive", "true", Blocked),
             ("revoked_at", "2020-01-01", Blocked),
             ("deleted_at", "NULL", Active),
+            ("deleted_at_m", "1700000000000", Blocked),
+            ("remaining_requests", "0", Blocked),
+            ("remaining_requests", "12", Active),
             ("state", "CA", Active),
             ("billing_state", "suspended", Blocked),
             ("expires", "-1", Active),

@@ -103,10 +103,15 @@ or scopes with spaces, commas or semicolons. The file may use commas, semicolons
 or tabs as delimiters, in UTF-8 or UTF-16. It can have up to 1,000,000 keys and
 512 MiB, and 1 MiB in a row.
 
+If the other system stores only hashes, give a column `sha256` in place of
+`key`. It has the unsalted SHA-256 of each whole key, in hexadecimal, base64 or
+base64url. In a file with neither column, one named `hash`, `key_hash`,
+`hashed_key`, `token_hash` or `api_key_hash` is taken as that.
+
 Other columns are ignored with a note, unless they restrict a key. A row is
 skipped if a column such as `status`, `enabled`, `revoked` or `deleted_at` marks
-it as inactive, or if `not_before` is in the future. A column such as
-`allow_from` or `allowed_ips` sets the key's networks.
+it as inactive, if `not_before` is in the future, or if `remaining` is 0. A
+column such as `allow_from` or `allowed_ips` sets the key's networks.
 A column such as `expires_at` or `valid_until` sets the expiry, as a date (UTC
 unless it has an offset) or a Unix time in seconds.
 
@@ -118,9 +123,10 @@ zeros and all digits after the 15th. A key such as `1.23457E+15` is an error.
 
 From Kong's declarative configuration, the command imports consumers with their
 `keyauth_credentials`, ACL groups as roles, and the `allow` list of a consumer's
-`ip-restriction` as networks. It skips the keys of a consumer that
-`request-termination` or a global `acl` plugin blocks. A `ttl` counts from the
-key's `created_at`, or else from now; a Unix time in it is the expiry.
+or consumer group's `ip-restriction` as networks. It skips the keys of a
+consumer that has a `deny` list there, or that `request-termination` or a global
+`acl` plugin blocks. A `ttl` counts from the key's `created_at`, or else from
+now; a Unix time in it is the expiry.
 
 Expired keys are skipped. Notes on standard error name each skipped key and
 setting. An import never changes or blocks a key that the node already has.

@@ -146,7 +146,7 @@ impl Uploader<'_> {
         let ImportKeysArgs { file, tier, allow_placeholders, .. } = self.import;
         let keys = batch
             .iter()
-            .map(|it| op::ImportEntry { key: it.key.clone(), of: it.metadata.to_request(tier) })
+            .map(|it| op::ImportEntry::new(&it.key, it.metadata.to_request(tier)))
             .collect();
         let body = op::ImportKeysRequest { keys, allow_placeholders: *allow_placeholders };
         self.client
@@ -187,12 +187,14 @@ fn summary(all: &KeysImported, _: &Style) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tollgate_admin_api::keys::ExternalSecret;
+
     use super::*;
 
     #[test]
     fn refused_key_reports_its_line() {
         let key = |line, client: &str| {
-            let key = "secret-1".to_owned();
+            let key = ExternalSecret::Text("secret-1".to_owned());
             let mut key = importers::KeyEntry { line, key, metadata: Default::default() };
             key.metadata.client = client.to_owned();
             key
