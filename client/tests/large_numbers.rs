@@ -77,7 +77,7 @@ async fn fake_refuses_limits_beyond_a_nodes() {
 async fn rate_limit_layer_writes_large_numbers() {
     for (style, name, expected) in [
         (HeaderStyle::RateLimit, "ratelimit-policy", "\"large\";q=50000000000;w=60"),
-        (HeaderStyle::RateLimit, "ratelimit", "\"large\";r=45000000000;t=60"),
+        (HeaderStyle::RateLimit, "ratelimit", "\"large\";r=45000000000;t=60;a=45000000000;w=60"),
         (HeaderStyle::XRateLimit, "x-ratelimit-limit", "50000000000"),
         (HeaderStyle::XRateLimit, "x-ratelimit-remaining", "45000000000"),
     ] {
@@ -104,7 +104,7 @@ async fn authorize_layer_charges_large_usage() {
     let app = Router::new().fallback(handler).layer(AuthorizeLayer::new(fake.clone(), "chat"));
     let request = Request::get("/").header("x-api-key", "good").body(Body::empty()).unwrap();
     let response = app.oneshot(request).await.unwrap();
-    assert_eq!(response.headers()["ratelimit"], "\"tokens\";r=45000000000;t=60");
+    assert_eq!(response.headers()["ratelimit"], "\"tokens\";r=45000000000;t=60;a=45000000000;w=60");
     assert_eq!(response.collect().await.unwrap().to_bytes(), "45000000000");
     let peek = Check::limit("tokens").value("client", "acme").hits(0);
     assert_eq!(fake.peek(&peek).await.unwrap().remaining(), Some(37 * BILLION));

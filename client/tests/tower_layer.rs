@@ -82,14 +82,14 @@ async fn responses_report_remaining_and_retry_after() {
     let (status, headers, body) = send(&layer, Some("alice")).await;
     assert_eq!((status, body.as_str()), (StatusCode::OK, "inner"));
     assert_eq!(headers["ratelimit-policy"], "\"api\";q=2;w=60");
-    assert_eq!(headers["ratelimit"], "\"api\";r=1;t=41");
+    assert_eq!(headers["ratelimit"], "\"api\";r=1;t=41;a=1;w=41");
     assert!(!headers.contains_key("retry-after"));
 
     assert_eq!(send(&layer, Some("alice")).await.0, StatusCode::OK);
     let (status, headers, body) = send(&layer, Some("alice")).await;
     assert_eq!(status, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(headers["retry-after"], "41");
-    assert_eq!(headers["ratelimit"], "\"api\";r=0;t=41");
+    assert_eq!(headers["ratelimit"], "\"api\";r=0;t=41;a=0;w=41");
     assert_eq!(headers["content-type"], "application/json");
     assert!(body.starts_with(r#"{"error":"over_limit","message":""#), "{body}");
     assert!(body.contains("41s") && body.ends_with("\"}"), "{body}");

@@ -19,6 +19,10 @@ crate::named_enum! {
         Gemini = "gemini",
         /// Gemini's Interactions API.
         GeminiInteractions = "gemini_interactions",
+        /// Gemini's `embedContent` and `batchEmbedContents`, and Vertex AI's `predict`.
+        GeminiEmbeddings = "gemini_embeddings",
+        /// Amazon Bedrock's `Converse` and `InvokeModel`, and their streams.
+        Bedrock = "bedrock",
     }
 }
 
@@ -26,6 +30,11 @@ impl UsageFormat {
     /// Whether a request can have the model work on after its response has ended.
     pub const fn has_background_mode(self) -> bool {
         matches!(self, Self::OpenAiResponses | Self::GeminiInteractions)
+    }
+
+    /// Whether the API returns embeddings, which have no output tokens.
+    pub const fn is_embedding(self) -> bool {
+        matches!(self, Self::OpenAiEmbeddings | Self::GeminiEmbeddings)
     }
 }
 

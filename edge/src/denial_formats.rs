@@ -1,12 +1,15 @@
-//! Applies routes' error formats to denials that another proxy sends, by the edge's own rules.
+//! Applies routes' error formats and SDKs' error forms to denials that another proxy sends, by the
+//! edge's own rules.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
-use tollgate_core::route::{RouteRequest, normalize_host};
+use tollgate_core::path::NormalizedPath;
+use tollgate_core::route::{HeaderLookup, RouteRequest, normalize_host};
 
 use crate::caching;
+use crate::error_form::{ErrorForm, FormattedDenial, RetryAdvice};
 use crate::proxied_request::{ProxiedRequest, RoutePaths};
 use crate::route_table::RouteTable;
 use crate::template::TemplateVars;
@@ -17,6 +20,8 @@ use crate::transform::{ErrorFormat, error_vars};
 pub struct DenialFormats {
     table: Arc<RouteTable>,
     by_id: HashMap<Arc<str>, RouteFormat>,
+    /// The routes of language models that have no format of their own.
+    forms: HashMap<Arc<str>, ErrorForm>,
 }
 
 #[derive(Debug)]
@@ -35,25 +40,20 @@ pub struct DeniedRequest<'a> {
     /// The denial's status.
     pub status: u16,
     /// The denial's usual body.
-    pub body: &'a str,
-    /// The denial's `Retry-After`.
-    pub retry_after: Option<&'a str>,
-}
-
-/// A denial in its route's format.
-#[derive(Debug)]
-pub struct FormattedDenial {
-    /// The headers that describe the body.
-    pub headers: HeaderMap,
-    /// The body.
-    pub body: String,
+    pub body: &'a [u8],
+    /// The denial's advice on retries.
+    pub retry: RetryAdvice<'a>,
 }
 
 impl DenialFormats {
     /// Indexes the formats of `table`.
     pub fn new(table: &Arc<RouteTable>) -> Self {
         let mut by_id = HashMap::new();
+        let mut forms = HashMap::new();
         for (matches, route) in table.routes.iter() {
+            if let Some(form) = ErrorForm::of_route(route) {
+                forms.insert(Arc::clone(&route.id), form);
+            }
             let Some(format) = route.errors.as_deref() else { continue };
             let entry = by_id.entry(Arc::clone(&route.id)).or_insert_with(|| RouteFormat {
                 format: format.clone(),
@@ -62,17 +62,24 @@ impl DenialFormats {
             });
             entry.paths.add(matches);
         }
-        Self { table: Arc::clone(table), by_id }
+        Self { table: Arc::clone(table), by_id, forms }
     }
 
-    /// Whether no route has a format.
-    pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
+    /// A quick test of whether a denial of this request may need [`Self::render`].
+    #[inline]
+    pub fn may_apply(&self, method: &str, headers: &dyn HeaderLookup) -> bool {
+        !self.by_id.is_empty()
+            || !self.forms.is_empty()
+            || ErrorForm::of_request(method, headers).is_some()
     }
 
-    /// Formats a denial; `None` if the request has no route with a format. It finds the route
-    /// itself, because blocks and limits can deny a request before that is done.
+    /// Formats a denial; `None` if it stays as it is. It finds the route itself, because blocks and
+    /// limits can deny a request before that is done.
     pub fn render(&self, denied: &DeniedRequest<'_>) -> Option<FormattedDenial> {
+        // A redirect is no error.
+        if denied.status < 400 {
+            return None;
+        }
         let ProxiedRequest { method, host, target, headers, client, .. } = denied.request;
         let RouteTable { routes, tolerated, .. } = &*self.table;
         let routed_host = normalize_host(host).unwrap_or_default();
@@ -84,15 +91,30 @@ impl DenialFormats {
             let found = routes.find(&RouteRequest { path: path.matched(), query, ..request });
             found.map(|(_, route)| &*route.id)
         })?;
-        let (route_id, route) = self.by_id.get_key_value(id)?;
+        if let Some((id, format)) = self.by_id.get_key_value(id) {
+            return format.render(denied, &path, id);
+        }
+        let form =
+            self.forms.get(id).copied().or_else(|| ErrorForm::of_request(method, headers))?;
+        form.render(denied.status, denied.body, denied.retry)
+    }
+}
+
+impl RouteFormat {
+    fn render(
+        &self,
+        denied: &DeniedRequest<'_>,
+        path: &NormalizedPath<'_>,
+        route_id: &Arc<str>,
+    ) -> Option<FormattedDenial> {
         let status = StatusCode::from_u16(denied.status).ok()?;
-        let error = error_vars(status, denied.body.as_bytes(), denied.retry_after);
+        let error = error_vars(status, denied.body, denied.retry.after);
         let mut headers = HeaderMap::new();
-        let body = denied.request.with_context(&path, route_id, &route.paths, |ctx| {
+        let body = denied.request.with_context(path, route_id, &self.paths, |ctx| {
             let vars = TemplateVars { error: Some(&error), ..TemplateVars::new(ctx) };
-            route.format.render(&vars, &mut headers)
+            self.format.render(&vars, &mut headers)
         })?;
-        if route.is_private {
+        if self.is_private {
             caching::make_private(&mut headers);
         }
         Some(FormattedDenial { headers, body })

@@ -333,7 +333,11 @@ pub(crate) fn error_response(
     // The framing layer may have refused the body meanwhile.
     let refused = active.and_then(ActiveRequest::refused);
     let failure = match refused {
-        Some(refused) => EdgeError { headers: failure.headers, ..EdgeError::framing(refused) },
+        Some(refused) => EdgeError {
+            headers: failure.headers,
+            form: failure.form,
+            ..EdgeError::framing(refused)
+        },
         None => failure,
     };
     record.reason = failure.reason;

@@ -7,6 +7,7 @@ use tollgate_core::error_code::ErrorCode;
 use tollgate_runtime::share::ShortageError;
 
 use crate::codes;
+use crate::error_form::ErrorForm;
 use crate::grpc::{GRPC, GRPC_MESSAGE, GRPC_STATUS};
 
 /// An error that the edge answers with a local reply.
@@ -21,6 +22,8 @@ pub struct EdgeError {
     pub(crate) headers: Option<Box<HeaderMap>>,
     /// Seconds after which it may be sent again.
     pub(crate) retry_after: Option<u64>,
+    /// The form that the client's SDK reads, if that is not Tollgate's own.
+    pub(crate) form: Option<ErrorForm>,
 }
 
 impl EdgeError {
@@ -31,6 +34,7 @@ impl EdgeError {
             message,
             headers: None,
             retry_after: None,
+            form: None,
         }
     }
 
@@ -89,6 +93,9 @@ impl EdgeError {
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        if let Some(form) = self.form {
+            form.apply(&mut response);
+        }
         response
     }
 

@@ -193,7 +193,9 @@ impl Meter {
                 content_encoding,
                 hides_usage_event: state.hides_usage_event,
             };
-            if state.scanner.insert(Box::new(Scanner::new(selection, &head))).may_edit() {
+            let scanner = state.scanner.insert(Box::new(Scanner::new(selection, &head)));
+            scanner.read_headers(|name| headers.get(name).map(HeaderValue::as_bytes));
+            if scanner.may_edit() {
                 headers.remove(CONTENT_LENGTH);
             }
         }

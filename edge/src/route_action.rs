@@ -14,11 +14,12 @@ use crate::client_body::ClientBody;
 use crate::cors::{Cors, UpstreamHeaders};
 use crate::decide::{AdmissionState, Decide, DecisionRequest, EdgeVerdict};
 use crate::entity_tag;
+use crate::error_form::ErrorForm;
 use crate::exchange::{Edge, Exchange, RequestParts, error_response};
 use crate::failure::{BODY_TOO_LONG, EdgeError};
 use crate::finalize::{finalize, finalize_error, finalize_response};
 use crate::grpc::is_grpc;
-use crate::headers::{add_absent, cdn_loop, rate_limit};
+use crate::headers::{HeaderLines, add_absent, cdn_loop, rate_limit};
 use crate::preflight;
 use crate::proxies::ClientSource;
 use crate::request_context::NO_ROUTE;
@@ -98,7 +99,13 @@ impl<D: Decide> Edge<D> {
         exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
         match &ctx.route.errors {
-            None => self.run_route(ctx, parts, exchange).await,
+            None => {
+                let result = self.run_route(ctx, parts, exchange).await;
+                result.map_err(|error| EdgeError {
+                    form: error.form.or(ErrorForm::of_route(ctx.route)),
+                    ..error
+                })
+            }
             Some(format) => self.format_errors(format, ctx, parts, exchange).await,
         }
     }
@@ -110,17 +117,20 @@ impl<D: Decide> Edge<D> {
         mut parts: RequestParts,
         mut exchange: Exchange<'_, D::Snapshot>,
     ) -> Result<Response<ResponseBody>, EdgeError> {
-        check_request(ctx, &parts.headers)?;
+        check_request(ctx, &parts.headers).map_err(|error| refusal(error, ctx, &parts.headers))?;
         let mut verdict = match &ctx.route.admission {
             None => {
                 let trace = exchange.record.trace.as_deref();
                 self.decide(ctx, &parts.headers, exchange.snapshot, trace, None).await
             }
-            Some(it) => out_of_line(|| self.admit(it, ctx, &mut parts, &mut exchange)).await?,
+            Some(it) => {
+                let admitted = out_of_line(|| self.admit(it, ctx, &mut parts, &mut exchange)).await;
+                admitted.map_err(|error| refusal(error, ctx, &parts.headers))?
+            }
         };
         if ctx.route.admission.is_none() {
             exchange.start_watch(&mut verdict, ctx, &parts.headers, None);
-            exchange.enter(&verdict, ctx)?;
+            exchange.enter(&verdict, ctx).map_err(|error| refusal(error, ctx, &parts.headers))?;
         }
         if let Some(trace) = &exchange.record.trace {
             let allowed =
@@ -133,6 +143,9 @@ impl<D: Decide> Edge<D> {
             EdgeVerdict::Denied { mut response, reason, subject, logged } => {
                 exchange.record.caller = logged;
                 exchange.record.is_denied = true;
+                if let Some(form) = error_form(ctx, &parts.headers) {
+                    form.apply(&mut response);
+                }
                 rate_limit::edit_denial(response.headers_mut(), &ctx.route.response_headers);
                 (exchange.record.reason, exchange.record.subject) = (reason, subject);
                 exchange.record.status = response.status();
@@ -257,6 +270,16 @@ fn check_request(ctx: &RoutedRequest<'_>, headers: &HeaderMap) -> Result<(), Edg
         return Err(BODY_TOO_LONG);
     }
     cdn_loop::check(headers)
+}
+
+fn error_form(ctx: &RoutedRequest<'_>, headers: &HeaderMap) -> Option<ErrorForm> {
+    ErrorForm::of(ctx.route, ctx.method.as_str(), &HeaderLines(headers))
+}
+
+/// Gives the error of a request that is not forwarded the form that its client reads.
+#[cold]
+fn refusal(error: EdgeError, ctx: &RoutedRequest<'_>, headers: &HeaderMap) -> EdgeError {
+    EdgeError { form: error_form(ctx, headers), ..error }
 }
 
 /// Adds the headers that a response gets even without the route's other edits.

@@ -1,7 +1,8 @@
 //! The one writer of rate-limit response headers, for every interface and the client's layer.
 //!
 //! A client that obeys them succeeds, so every number is rounded against the client, and no header
-//! names a wait that will not help. The lists follow draft-ietf-httpapi-ratelimit-headers-11.
+//! names a wait that will not help. The lists follow draft-ietf-httpapi-ratelimit-headers-12, and
+//! also have the parameters that draft 11 requires.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -17,9 +18,10 @@ pub const DEFAULT_NAMES: [&str; 3] = [headers::LIMIT, headers::REMAINING, header
 const ITEMS_MAX: usize = 16;
 
 /// Bytes that most items of a list have.
-const ITEM_BYTES: usize = 40;
+const ITEM_BYTES: usize = 56;
 
-/// The SDKs of OpenAI and Anthropic ignore a longer `Retry-After`, and retry within seconds.
+/// After a longer `Retry-After`, older SDKs of OpenAI and Anthropic retry within seconds, and
+/// Anthropic's current one sleeps through all of it, even for a month.
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A limit after a request, as headers report it.
@@ -82,6 +84,11 @@ impl<'a> LimitState<'a> {
     /// Hits that are left for a request of this size.
     const fn usable(&self) -> u64 {
         if self.is_over { 0 } else { self.remaining }
+    }
+
+    /// Orders limits from the tightest on: by the hits left, and then by the later reset.
+    fn slack(&self) -> (u64, Reverse<Duration>) {
+        (self.usable(), Reverse(self.reset().unwrap_or(Duration::MAX)))
     }
 
     /// Time until it resets; `None` if no wait refills it: its limit is zero, its hits are
@@ -178,12 +185,10 @@ fn tightest<'l, 'a>(limits: &'l [LimitState<'a>]) -> Option<&'l LimitState<'a>> 
     if let [only] = limits {
         return Some(only);
     }
-    let slack =
-        |one: &LimitState<'_>| (one.usable(), Reverse(one.reset().unwrap_or(Duration::MAX)));
-    let loosest_quota = limits.iter().filter(|one| one.quota_mode).map(slack).max();
+    let loosest_quota = limits.iter().filter(|one| one.quota_mode).map(LimitState::slack).max();
     limits.iter().min_by_key(|one| {
-        let is_harmless = one.is_shadow || (one.quota_mode && Some(slack(one)) < loosest_quota);
-        (is_harmless || one.is_spare, slack(one))
+        let is_harmless = one.is_shadow || (one.quota_mode && Some(one.slack()) < loosest_quota);
+        (is_harmless || one.is_spare, one.slack())
     })
 }
 
@@ -202,20 +207,37 @@ fn list(
 ) -> String {
     let (first, rest) = limits.split_at(limits.len().min(ITEMS_MAX));
     let mut list = String::with_capacity(ITEM_BYTES * first.len());
-    for limit in first.iter().chain(rest.iter().find(|one| *one == tightest)) {
+    let listed = || first.iter().chain(rest.iter().find(|one| *one == tightest)).enumerate();
+    for (at, limit) in listed() {
+        // A list must not name a policy twice, so the tightest counter of a name stands for all.
+        let is_overruled = listed().any(|(other_at, other)| {
+            other_at != at
+                && is_same_policy(limit.name, other.name)
+                && (other.slack(), other_at) < (limit.slack(), at)
+        });
+        if is_overruled {
+            continue;
+        }
         list.push_str(if list.is_empty() { "\"" } else { ", \"" });
         match limit.name {
             "" => push(&mut list, "limit-", limit.index as u64),
             name if name.bytes().all(is_quotable) => list.push_str(name),
-            name => {
-                let is_valid = |c: char| u8::try_from(c).is_ok_and(is_quotable);
-                list.extend(name.chars().map(|c| if is_valid(c) { c } else { '_' }));
-            }
+            name => list.extend(name.chars().map(to_quotable)),
         }
         list.push('"');
         push_parameters(&mut list, limit);
     }
     list
+}
+
+/// Whether a client takes these names for one policy. An empty name stands for a unique one.
+fn is_same_policy(one: &str, other: &str) -> bool {
+    let fold = |character| to_quotable(character).to_ascii_lowercase();
+    !one.is_empty() && one.chars().map(fold).eq(other.chars().map(fold))
+}
+
+fn to_quotable(character: char) -> char {
+    if u8::try_from(character).is_ok_and(is_quotable) { character } else { '_' }
 }
 
 /// The largest integer of a structured field (RFC 9651 §3.3.1).
@@ -228,10 +250,14 @@ fn push_policy(list: &mut String, limit: &LimitState<'_>) {
     }
 }
 
+/// Draft 12 has renamed `r` and `t` to `a` and `w`. A client of either draft needs its own names,
+/// and ignores the others.
 fn push_remaining(list: &mut String, limit: &LimitState<'_>) {
-    push(list, ";r=", limit.remaining.min(INTEGER_MAX));
-    if let Some(wait) = limit.reset() {
-        push(list, ";t=", ceil_seconds(wait));
+    for (remaining, reset) in [(";r=", ";t="), (";a=", ";w=")] {
+        push(list, remaining, limit.remaining.min(INTEGER_MAX));
+        if let Some(wait) = limit.reset() {
+            push(list, reset, ceil_seconds(wait));
+        }
     }
 }
 

@@ -26,6 +26,19 @@ fn last_reset_wins_among_equal_limits() {
 }
 
 #[test]
+fn list_names_each_policy_once() {
+    let limits = [
+        limit("plan", 3, 1_000),
+        limit("PLAN", 1, 2_000),
+        limit("é", 2, 1_000),
+        limit("ü", 2, 1_000),
+    ];
+    let policies = r#""PLAN";q=5;w=60, "_";q=5;w=60"#;
+    let left = r#""PLAN";r=1;t=2;a=1;w=2, "_";r=2;t=1;a=2;w=1"#;
+    assert_eq!(values(&limits, HeaderStyle::Draft11), [policies, left]);
+}
+
+#[test]
 fn limit_that_cannot_deny_comes_last() {
     let (enforced, spent) = (limit("a", 3, 1_000), limit("b", 0, 9_000));
     let shadow = LimitState { is_shadow: true, ..spent };
@@ -43,7 +56,7 @@ fn limit_that_cannot_deny_comes_last() {
 fn times_are_rounded_against_the_client() {
     let one = LimitState { window: Duration::from_millis(1_500), ..limit("a", 0, 200) };
     assert_eq!(values(&[one], HeaderStyle::XRateLimitEpoch)[2], "1002");
-    assert_eq!(values(&[one], HeaderStyle::Draft11), ["\"a\";q=5;w=2", "\"a\";r=0;t=1"]);
+    assert_eq!(values(&[one], HeaderStyle::Draft11), ["\"a\";q=5;w=2", "\"a\";r=0;t=1;a=0;w=1"]);
 }
 
 #[test]
@@ -51,14 +64,15 @@ fn limit_of_zero_names_no_wait() {
     let none = LimitState { limit: 0, is_over: true, ..limit("a", 0, 9_000) };
     let limits = [none, limit("b", 0, 20_000)];
     assert_eq!(values(&limits, HeaderStyle::XRateLimitEpoch), ["0", "0"]);
-    assert_eq!(values(&limits, HeaderStyle::Draft11)[1], "\"a\";r=0, \"b\";r=0;t=20");
-    assert_eq!(values(&[limit("held", 0, 0)], HeaderStyle::Draft11)[1], "\"held\";r=0");
+    assert_eq!(values(&limits, HeaderStyle::Draft11)[1], "\"a\";r=0;a=0, \"b\";r=0;t=20;a=0;w=20");
+    assert_eq!(values(&[limit("held", 0, 0)], HeaderStyle::Draft11)[1], "\"held\";r=0;a=0");
 }
 
 #[test]
 fn structured_integers_stop_at_fifteen_digits() {
     let large = LimitState { limit: 1 << 53, ..limit("a", 1 << 53, 0) };
-    let expected = ["\"a\";q=999999999999999;w=60", "\"a\";r=999999999999999;t=0"];
+    let expected =
+        ["\"a\";q=999999999999999;w=60", "\"a\";r=999999999999999;t=0;a=999999999999999;w=0"];
     assert_eq!(values(&[large], HeaderStyle::Draft11), expected);
 }
 
@@ -69,7 +83,7 @@ fn long_list_keeps_the_tightest_limit() {
     limits[30].remaining = 0;
     let list = values(&limits, HeaderStyle::Draft11).pop().unwrap();
     assert_eq!(list.split(", ").count(), ITEMS_MAX + 1);
-    assert!(list.ends_with("\"limit-30\";r=0;t=1"), "{list}");
+    assert!(list.ends_with("\"limit-30\";r=0;t=1;a=0;w=1"), "{list}");
 }
 
 #[test]

@@ -52,7 +52,7 @@
       status: 429
       headers:
         retry-after: '[1-9]\d*'
-        ratelimit: '"plan";r=0;t=\d+'
+        ratelimit: '"plan";r=0;t=\d+;a=0;w=\d+'
         ratelimit-policy: '"plan";q=3;w=3600'
         x-ratelimit-remaining: "0"
 

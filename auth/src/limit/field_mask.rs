@@ -9,7 +9,9 @@ use crate::AuthRequest;
 /// Whether the request has a field mask without the whole usage that `cost` reads.
 pub(super) fn masks_usage(cost: &ResponseCost, request: &AuthRequest<'_>) -> bool {
     let names: &[&str] = match cost.usage {
-        Some(UsageSource::Format(UsageFormat::Gemini)) => &["*", "usageMetadata", "usage_metadata"],
+        Some(UsageSource::Format(UsageFormat::Gemini | UsageFormat::GeminiEmbeddings)) => {
+            &["*", "usageMetadata", "usage_metadata"]
+        }
         Some(UsageSource::Format(UsageFormat::GeminiInteractions)) => &["*", "usage"],
         _ => return false,
     };

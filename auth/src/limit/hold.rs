@@ -5,7 +5,7 @@ use std::time::Duration;
 use tollgate_core::descriptor::{HITS_MAX, Override};
 use tollgate_core::limit::Overflow;
 use tollgate_core::request_body::{BodyFault, REQUEST_SIZE_KEY};
-use tollgate_core::response::{ResponseSummary, Usage, UsageFormat};
+use tollgate_core::response::{ResponseSummary, Usage};
 
 use super::field_mask::masks_usage;
 use super::stored_response::generates_nothing;
@@ -145,7 +145,8 @@ impl RouteLimit {
         let is_binding = !cap.starts_with('+');
         let [bytes, cap, choices] = [bytes, cap, choices].map(|text| text.parse::<u64>().ok());
         let cap = cap.filter(|cap| is_binding || *cap > default_cap);
-        let is_embedding = cost.usage == Some(UsageSource::Format(UsageFormat::OpenAiEmbeddings));
+        let is_embedding =
+            matches!(cost.usage, Some(UsageSource::Format(format)) if format.is_embedding());
         // An embedding has no output, so the default only stands in for a prompt of unknown size.
         let default_cap =
             if is_optional && is_embedding && bytes.is_some() { 0 } else { default_cap };

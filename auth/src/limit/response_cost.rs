@@ -200,10 +200,15 @@ impl ResponseCost {
         let is_final = usage.as_ref().is_some_and(|usage| usage.is_final);
         let misses_values = response.status.is_some() && self.misses_values(response);
         let shows_output = response.output != Output::Opaque || response.has_failed;
+        // Some of these models never report their tokens, and the prompt shows all that they cost.
+        let is_prompt_enough = *source == UsageSource::Format(UsageFormat::GeminiEmbeddings);
         let basis = match prompt {
             _ if is_final && misses_values => CostBasis::Incomplete,
             _ if is_final => CostBasis::Response,
             Some(prompt) if prompt.is_background => CostBasis::Background,
+            Some(prompt) if is_prompt_enough && !prompt.has_hidden_work && !misses_values => {
+                CostBasis::Approximated
+            }
             _ if response.has_whole_body() && !response.has_failed => CostBasis::NoUsage,
             Some(prompt) if !prompt.has_hidden_work && shows_output && !misses_values => {
                 CostBasis::Approximated

@@ -33,6 +33,16 @@ fn settle(
     )
 }
 
+#[test]
+fn unreported_embedding_costs_its_prompt() {
+    let source = || Some(UsageSource::Format(UsageFormat::GeminiEmbeddings));
+    let mut ended = response(200, true, None);
+    ended.prompt = Some(Prompt { tokens: 7, ..Prompt::default() });
+    assert_eq!(settle("usage.total", source(), &ended), (7, CostBasis::Approximated));
+    ended.prompt = Some(Prompt { tokens: 7, has_hidden_work: true, ..Prompt::default() });
+    assert_eq!(settle("usage.total", source(), &ended), (HELD, NoUsage));
+}
+
 fn response(status: u16, is_complete: bool, usage: Option<Usage>) -> ResponseSummary {
     ResponseSummary {
         reached_upstream: true,

@@ -38,7 +38,7 @@ pub(super) fn generates_nothing(cost: &ResponseCost, input: &LimitInput<'_>) -> 
 /// completion.
 fn is_free_post(format: UsageFormat, path: &str) -> bool {
     let path = path.strip_suffix('/').unwrap_or(path);
-    if format == UsageFormat::Gemini {
+    if matches!(format, UsageFormat::Gemini | UsageFormat::GeminiEmbeddings) {
         return path.strip_suffix(":countTokens").is_some_and(is_plain_path);
     }
     let mut segments = path.rsplit('/');
@@ -53,6 +53,10 @@ fn is_free_post(format: UsageFormat, path: &str) -> bool {
         }
         (UsageFormat::OpenAiResponses, [Some("input_tokens"), Some("responses"), _])
         | (UsageFormat::Anthropic, [Some("count_tokens"), Some("messages"), _]) => true,
+        // The ID of a model ends in a colon and its version.
+        (UsageFormat::Bedrock, [Some("count-tokens"), Some(_), Some("model")]) => {
+            return is_plain_path(&path.replace("%3A", "-").replace(':', "-"));
+        }
         _ => false,
     };
     is_free && is_plain_path(path)
@@ -82,6 +86,9 @@ mod tests {
             (Gemini, "/v1beta/models/gemini-2.5-pro:countTokens", true),
             (Gemini, "/v1beta/models/a:generateContent/b:countTokens", false),
             (Anthropic, "/v1/messages", false),
+            (UsageFormat::Bedrock, "/model/amazon.nova-pro-v1%3A0/count-tokens", true),
+            (UsageFormat::Bedrock, "/model/a%2Fconverse%3F/count-tokens", false),
+            (UsageFormat::Bedrock, "/model/count-tokens/converse", false),
             (OpenAiResponses, "/v1/responses", false),
             (OpenAiResponses, "/v1/responses/compact", false),
             (OpenAiResponses, "/v1/responses//cancel", false),

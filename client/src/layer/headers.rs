@@ -140,7 +140,7 @@ mod tests {
         let decision = decision(vec![unnamed, status("", true, 3), status("a\"b", true, 4)]);
         let expected = [
             ("ratelimit-policy", "\"limit-1\";q=5;w=60, \"a_b\";q=5;w=60"),
-            ("ratelimit", "\"limit-1\";r=3;t=2, \"a_b\";r=4;t=2"),
+            ("ratelimit", "\"limit-1\";r=3;t=2;a=3;w=2, \"a_b\";r=4;t=2;a=4;w=2"),
         ];
         let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
         assert_eq!(headers(&decision, HeaderStyle::RateLimit), expected);
@@ -175,7 +175,9 @@ mod tests {
             add(&mut headers, &allowed, HeaderStyle::XRateLimit);
             add(&mut headers, &allowed, HeaderStyle::RateLimit);
             assert!(headers.get_all(X_REMAINING).iter().eq([expected]), "{headers:?}");
-            assert!(headers.get_all("ratelimit").iter().eq(["\"inner\";r=0", "\"a\";r=3;t=2"]));
+            assert!(
+                headers.get_all("ratelimit").iter().eq(["\"inner\";r=0", "\"a\";r=3;t=2;a=3;w=2"])
+            );
         }
     }
 

@@ -277,7 +277,14 @@ impl ComposeState<'_> {
         let parts: Vec<_> = self.parts.iter().map(to_part).collect();
         if let Some(LegFailure { status, reason }) = total_failure(&parts) {
             let message = "all upstream requests failed";
-            return Err(EdgeError { status, reason, message, headers: None, retry_after: None });
+            return Err(EdgeError {
+                status,
+                reason,
+                message,
+                headers: None,
+                retry_after: None,
+                form: None,
+            });
         }
         let to_error = |to_error: TransformError| to_error.to_response_error();
         let length = |part: &Part<'_>| if let Part::Success(text) = part { text.len() } else { 0 };

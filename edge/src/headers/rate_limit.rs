@@ -98,7 +98,8 @@ fn is_upstream_tighter(headers: &HeaderMap, own: &[Header]) -> Option<bool> {
     }
     // The list has the decision's waits.
     let (items, before) = (own(names::RATE_LIMIT)?.split(", "), format!(";r={remaining};t="));
-    Some(reset > items.filter_map(|item| number(item.split_once(&before)?.1)).max()?)
+    let waits = items.filter_map(|item| number(item.split_once(&before)?.1.split(';').next()?));
+    Some(reset > waits.max()?)
 }
 
 #[cfg(test)]
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     const OWN: &str = "x-ratelimit-limit: 9|x-ratelimit-remaining: 4|x-ratelimit-reset: 1800000030|\
-                       ratelimit: \"a\";r=4;t=30";
+                       ratelimit: \"a\";r=4;t=30;a=4;w=30";
 
     fn parse(lines: &str) -> Vec<Header> {
         let pairs = lines.split('|').filter_map(|line| line.split_once(": "));
@@ -141,7 +142,7 @@ mod tests {
             );
             let headers = merged(&upstream, &HeaderEdits::default());
             assert_eq!(values(&headers, "x-ratelimit-limit"), limit, "{upstream}");
-            assert_eq!(values(&headers, "ratelimit"), "\"up\";r=0, \"a\";r=4;t=30");
+            assert_eq!(values(&headers, "ratelimit"), "\"up\";r=0, \"a\";r=4;t=30;a=4;w=30");
             assert_eq!(headers.len(), 5, "{upstream}");
         }
     }

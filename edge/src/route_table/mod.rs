@@ -16,6 +16,7 @@ use tollgate_core::time::Monotonic;
 pub use self::action::Action;
 pub use self::composition::{Composition, Leg, Placement};
 use crate::body_reader::BodyReader;
+use crate::error_form::ErrorForm;
 use crate::grpc::has_status_trailer;
 use crate::traffic_split::{EdgeRollout, Sender, VersionChoice};
 use crate::upstream::RouteBreaker;
@@ -155,6 +156,7 @@ impl Route {
             || self.errors.is_some()
             || self.compression.is_some()
             || !self.always_headers.is_empty()
+            || ErrorForm::of_route(self).is_some()
     }
 
     /// Whether the route can replace the body of an upstream's response.

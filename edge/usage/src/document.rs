@@ -2,11 +2,17 @@
 //!
 //! Members come in any order, so they are collected here and judged when the document ends.
 
-use crate::fields::{Count, Counts, Field, add_choice, add_counts, has_any, parse_count};
+use crate::fields::{
+    Count, Counts, Field, add_choice, add_counts, has_any, max_counts, parse_count,
+};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Document {
     pub(crate) counts: Counts,
+    /// Bedrock's own counts.
+    pub(crate) host_counts: Option<Box<Counts>>,
+    /// Whether any of its members has a meaning in its format.
+    pub(crate) has_field: bool,
     /// Its type or status says that the response goes on.
     pub(crate) is_interim: bool,
     pub(crate) has_choice: bool,
@@ -39,17 +45,23 @@ pub(crate) struct ExtraIterations {
 impl Document {
     /// Notes an object or array, and returns whether there are fields in it.
     pub(crate) fn enter(&mut self, field: Field) -> bool {
+        self.has_field = true;
+        self.has_reasoning |= field == Field::Reasoning;
         self.has_choice |= field == Field::Choice;
         self.has_error |= field == Field::Error;
         self.has_media |= field == Field::Media;
         if field == Field::Iteration {
             self.extra.get_or_insert_default().end_iteration();
         }
-        matches!(field, Field::Parent | Field::Choice | Field::Iteration | Field::Call)
+        matches!(
+            field,
+            Field::Parent | Field::Choice | Field::Iteration | Field::Call | Field::Reasoning
+        )
     }
 
     /// Notes a scalar; `None` is one that was too long to keep.
     pub(crate) fn set(&mut self, field: Field, text: Option<&[u8]>) {
+        self.has_field = true;
         self.has_media |= field == Field::Media;
         self.has_reasoning |= field == Field::Signature && text != Some(b"null");
         let Some(text) = text else { return };
@@ -59,6 +71,19 @@ impl Document {
             Field::Count(count @ (Count::CacheRead | Count::CacheWrite)) => {
                 let known = &mut self.counts[count as usize];
                 *known = parse_count(text).max(*known);
+            }
+            Field::HostCount(count) => {
+                if let Some(tokens) = parse_count(text) {
+                    let known = &mut self.host_counts.get_or_insert_default()[count as usize];
+                    *known = Some(tokens).max(*known);
+                }
+            }
+            // The sum is kept apart from the input, which the response may report as well.
+            Field::EmbeddingCount => {
+                if let Some(tokens) = parse_count(text) {
+                    let sum = self.counts[Count::Total as usize].get_or_insert(0);
+                    *sum = sum.saturating_add(tokens);
+                }
             }
             Field::ChoiceCount(count) => {
                 let mut one = Counts::default();
@@ -102,6 +127,7 @@ impl Document {
             | Field::Iteration
             | Field::Model
             | Field::Media
+            | Field::Reasoning
             | Field::Signature => {}
         }
     }
@@ -121,7 +147,7 @@ impl ExtraIterations {
     pub(crate) fn add_to(mut self, mut counts: Counts) -> Counts {
         self.end_iteration();
         if self.has_fallback {
-            counts = std::array::from_fn(|at| counts[at].max(self.attempts[at]));
+            counts = max_counts(&counts, &self.attempts);
         }
         add_counts(&counts, &self.extra)
     }

@@ -204,7 +204,8 @@ fn usage(
         UsageFormat::Anthropic => {
             member(parts, "/usage/output_tokens").is_some() && (has_ended || !events.ends_with_text)
         }
-        UsageFormat::OpenAiEmbeddings => true,
+        UsageFormat::OpenAiEmbeddings | UsageFormat::GeminiEmbeddings => true,
+        UsageFormat::Bedrock => seen.is_final,
         UsageFormat::OpenAiResponses | UsageFormat::GeminiInteractions => {
             status(parts).map_or(has_ended, |status| status != "queued" && status != "in_progress")
         }

@@ -4,6 +4,8 @@
 
 use tollgate_core::response::UsageFormat;
 
+use crate::bedrock;
+
 /// A model's name is cut to this length, because it reaches logs and expressions.
 const MODEL_BYTES_MAX: usize = 128;
 
@@ -19,6 +21,10 @@ pub(crate) enum Field {
     /// An object or array with other fields in it.
     Parent,
     Count(Count),
+    /// A count of Bedrock's own, which it reports only when the answer is over.
+    HostCount(Count),
+    /// The tokens of one input of a batch of embeddings.
+    EmbeddingCount,
     /// An element of Anthropic's `usage.iterations`.
     Iteration,
     IterationType,
@@ -40,6 +46,8 @@ pub(crate) enum Field {
     Answer,
     /// The type of an item, block or step of the output.
     PartType,
+    /// An object with reasoning in it.
+    Reasoning,
     /// Encrypted reasoning, or its signature.
     Signature,
     /// A generated call or program, or any part of one.
@@ -71,12 +79,13 @@ impl Field {
             UsageFormat::OpenAiChat | UsageFormat::OpenAiEmbeddings => chat(pointer),
             UsageFormat::OpenAiResponses => responses(pointer),
             UsageFormat::Anthropic => anthropic(pointer),
-            UsageFormat::Gemini => gemini(pointer),
+            UsageFormat::Gemini | UsageFormat::GeminiEmbeddings => gemini(pointer),
+            UsageFormat::Bedrock => bedrock::field(pointer),
         }
     }
 }
 
-fn chat(pointer: &[u8]) -> Option<Field> {
+pub(crate) fn chat(pointer: &[u8]) -> Option<Field> {
     if let Some(inner) = in_element(pointer, b"/choices/") {
         return match inner {
             b"" => Some(Field::Choice),
@@ -107,7 +116,8 @@ fn chat_count(pointer: &[u8]) -> Option<Count> {
         b"/prompt_tokens" => Count::Input,
         b"/completion_tokens" => Count::Output,
         b"/total_tokens" => Count::Total,
-        b"/completion_tokens_details/reasoning_tokens" => Count::Reasoning,
+        // SGLang puts it into the usage itself.
+        b"/completion_tokens_details/reasoning_tokens" | b"/reasoning_tokens" => Count::Reasoning,
         _ => cache_count(in_input_details(pointer).unwrap_or(pointer))?,
     })
 }
@@ -196,7 +206,7 @@ fn answer_part(pointer: &[u8]) -> Option<Field> {
     }
 }
 
-fn anthropic(pointer: &[u8]) -> Option<Field> {
+pub(crate) fn anthropic(pointer: &[u8]) -> Option<Field> {
     if pointer.starts_with(b"/content/") {
         return answer_part(pointer);
     }
@@ -254,8 +264,16 @@ fn gemini(pointer: &[u8]) -> Option<Field> {
             },
         });
     }
+    let prediction = in_element(pointer, b"/predictions/");
+    if let Some(inner) = prediction.or_else(|| in_element(pointer, b"/embeddings/")) {
+        return match inner.strip_prefix(b"/embeddings").unwrap_or(inner) {
+            b"" | b"/statistics" => Some(Field::Parent),
+            b"/statistics/token_count" | b"/statistics/tokenCount" => Some(Field::EmbeddingCount),
+            _ => None,
+        };
+    }
     Some(match pointer {
-        b"/candidates" | b"/promptFeedback" => Field::Parent,
+        b"/candidates" | b"/promptFeedback" | b"/predictions" | b"/embeddings" => Field::Parent,
         b"/promptFeedback/blockReason" => Field::FinishReason,
         b"/modelVersion" => Field::Model,
         _ => match pointer.strip_prefix(b"/usageMetadata")? {
@@ -303,7 +321,7 @@ fn interactions(pointer: &[u8]) -> Option<Field> {
 }
 
 /// The rest of a pointer that leads through an element of `array`.
-fn in_element<'a>(pointer: &'a [u8], array: &[u8]) -> Option<&'a [u8]> {
+pub(crate) fn in_element<'a>(pointer: &'a [u8], array: &[u8]) -> Option<&'a [u8]> {
     let rest = pointer.strip_prefix(array)?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     (digits > 0).then(|| &rest[digits..])
@@ -313,10 +331,14 @@ pub(crate) fn add_counts(left: &Counts, right: &Counts) -> Counts {
     std::array::from_fn(|at| left[at].into_iter().chain(right[at]).reduce(u64::saturating_add))
 }
 
+pub(crate) fn max_counts(left: &Counts, right: &Counts) -> Counts {
+    std::array::from_fn(|at| left[at].max(right[at]))
+}
+
 /// Adds the counts of a choice. All choices share one prompt, and each has its own output.
 pub(crate) fn add_choice(all: &mut Counts, choice: &Counts) {
     let sums = add_counts(all, choice);
-    *all = std::array::from_fn(|at| all[at].max(choice[at]));
+    *all = max_counts(all, choice);
     for own in [Count::Output, Count::Reasoning] {
         all[own as usize] = sums[own as usize];
     }

@@ -4,6 +4,7 @@
 //! [`summary_from_envoy`] reads the same from Envoy's report. This crate has no model's
 //! vocabulary, and knows no prices.
 
+mod bedrock;
 mod document;
 mod envoy;
 mod event_filter;

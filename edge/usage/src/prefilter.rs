@@ -40,7 +40,7 @@ impl Prefilter {
         let pointer_names = names.map(|name| name.map(finder)).collect();
         let usage_names = match selection.usage {
             None => &[],
-            Some(UsageFormat::Gemini) => GEMINI_USAGE.as_slice(),
+            Some(UsageFormat::Gemini | UsageFormat::GeminiEmbeddings) => GEMINI_USAGE.as_slice(),
             Some(_) => USAGE.as_slice(),
         };
         Self { format: selection.usage, usage_names, pointer_names }
@@ -88,12 +88,14 @@ impl Prefilter {
     pub(crate) fn delta_bytes(&self, data: &[u8]) -> usize {
         let is_text = |value: &[u8]| matches!(value, [b'"', first, ..] if *first != b'"');
         let text = match self.format {
-            None | Some(UsageFormat::OpenAiEmbeddings) => None,
+            None | Some(UsageFormat::OpenAiEmbeddings | UsageFormat::GeminiEmbeddings) => None,
             Some(UsageFormat::OpenAiChat | UsageFormat::GeminiInteractions) => {
                 find_value(&CHAT_TEXT, data, is_text)
             }
             Some(UsageFormat::OpenAiResponses) => find_value(&DELTA, data, is_text),
-            Some(UsageFormat::Gemini) => find_value(&BLOCK_TEXT, data, is_text),
+            Some(UsageFormat::Gemini | UsageFormat::Bedrock) => {
+                find_value(&BLOCK_TEXT, data, is_text)
+            }
             Some(UsageFormat::Anthropic) => find_value(&DELTA, data, |_| true)
                 .and_then(|delta| find_value(&BLOCK_TEXT, delta, is_text)),
         };

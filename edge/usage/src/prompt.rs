@@ -12,7 +12,7 @@ use crate::fields::BYTES_PER_TOKEN;
 use crate::request::{Bounds, InvalidRequestError, fold, for_each_member};
 
 /// Members of a request that ask for reasoning, stored input, media or the vendor's own tools.
-const HIDDEN_OPTIONS: [&str; 16] = [
+const HIDDEN_OPTIONS: [&str; 20] = [
     "reasoning",
     "reasoningeffort",
     "thinking",
@@ -29,6 +29,10 @@ const HIDDEN_OPTIONS: [&str; 16] = [
     "mcpservers",
     "websearchoptions",
     "responsemodalities",
+    "resumption",
+    "compaction",
+    "promptvariables",
+    "additionalmodelrequestfields",
 ];
 
 /// The values that turn such an option off.
@@ -36,7 +40,7 @@ const OFF: [&str; 5] =
     ["null", "false", r#""none""#, r#"{"effort":"none"}"#, r#"{"type":"disabled"}"#];
 
 /// Nested members whose length says nothing about their tokens.
-const HIDDEN_PARTS: [&str; 21] = [
+const HIDDEN_PARTS: [&str; 24] = [
     "imageurl",
     "videourl",
     "audiourl",
@@ -58,6 +62,9 @@ const HIDDEN_PARTS: [&str; 21] = [
     "googlesearch",
     "urlcontext",
     "codeexecution",
+    "systemtool",
+    "gcsuri",
+    "bytesbase64encoded",
 ];
 
 /// Nested members with the caller's own JSON, in which no name has a meaning.
@@ -153,7 +160,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
             self.place == Place::SourceType && matches!(text, "text" | "content");
         self.text.has_hidden_work |= match self.place {
             Place::ToolType => !matches!(text, "function" | "custom"),
-            Place::ContentType => text == "item_reference",
+            Place::ContentType => text == "item_reference" || text.starts_with("compact"),
             _ => false,
         };
         Ok(())

@@ -43,6 +43,18 @@ impl Reader {
         }
     }
 
+    /// See [`Tally::read_headers`].
+    pub(crate) fn read_headers<'a>(&mut self, header: impl Fn(&str) -> Option<&'a [u8]>) {
+        if let Some(tally) = &mut self.found.tally {
+            tally.read_headers(header);
+        }
+    }
+
+    /// See [`Tally::fail`].
+    pub(crate) fn fail(&mut self) {
+        self.found.tally.iter_mut().for_each(Tally::fail);
+    }
+
     /// Reads the whole data of an event, and returns whether it had nothing but usage.
     pub(crate) fn event(&mut self, data: &[u8]) -> bool {
         let (data, seeks_model) = (data.trim_ascii(), self.model_events_left > 0);
@@ -128,6 +140,12 @@ impl Reader {
         self.model_events_left =
             if has_model { 0 } else { self.model_events_left.saturating_sub(1) };
         self.found.tally.as_mut().is_some_and(Tally::end_event)
+    }
+
+    /// Ends an event whose content could not be decoded, and may have been any output.
+    pub(crate) fn end_unreadable_event(&mut self) {
+        self.end_event();
+        self.found.tally.iter_mut().for_each(Tally::add_opaque);
     }
 
     /// Ends a JSON body that was read completely.

@@ -11,7 +11,15 @@ use tollgate_core::response::UsageFormat;
 use crate::fields::{parse_count, parse_model};
 
 /// Folded names of the members that bound the output.
-const OUTPUT_CAPS: [&str; 4] = ["maxtokens", "maxcompletiontokens", "maxoutputtokens", "npredict"];
+const OUTPUT_CAPS: [&str; 7] = [
+    "maxtokens",
+    "maxcompletiontokens",
+    "maxoutputtokens",
+    "npredict",
+    "maxnewtokens",
+    "maxgenlen",
+    "maxtokencount",
+];
 
 /// Fallbacks whose caps are read; real chains have a few.
 const FALLBACKS_MAX: u64 = 64;
@@ -118,20 +126,22 @@ impl Bounds {
     /// Notes a member of the request itself.
     pub(crate) fn add_outer(&mut self, format: UsageFormat, member: &Member<'_, '_>) {
         match (member.folded_name, format) {
-            // This API takes the model from the path.
-            ("model", UsageFormat::Gemini) => {}
+            // These APIs take the model from the path.
+            (
+                "model",
+                UsageFormat::Gemini | UsageFormat::GeminiEmbeddings | UsageFormat::Bedrock,
+            ) => {}
             ("model", _) => {
                 let model = parse_model(member.value).unwrap_or_default();
                 self.has_second_model |= self.model.as_ref().is_some_and(|it| *it != model);
                 self.model = Some(model);
             }
-            ("generationconfig", _) => {
+            ("generationconfig", _) | ("inferenceconfig", UsageFormat::Bedrock) => {
                 self.is_unbounded |= std::mem::replace(&mut self.has_config, true);
-                let read = for_each_member(member.value, |inner| {
-                    self.has_own_cap |= is_own_cap(format, member.name, inner);
-                    self.add(inner);
-                });
-                self.is_unbounded |= read.is_err() && member.value != b"null";
+                self.add_settings(format, member);
+            }
+            ("additionalmodelrequestfields" | "textgenerationconfig", UsageFormat::Bedrock) => {
+                self.add_settings(format, member);
             }
             ("fallbacks", UsageFormat::Anthropic) if member.value != b"null" => {
                 self.add_fallbacks(member.value);
@@ -171,6 +181,15 @@ impl Bounds {
             choices: self.choices.max(1).saturating_mul(self.runs.max(1)),
             model: self.model.unwrap_or_default(),
         })
+    }
+
+    /// Notes the members of an object with settings of the output.
+    fn add_settings(&mut self, format: UsageFormat, settings: &Member<'_, '_>) {
+        let read = for_each_member(settings.value, |inner| {
+            self.has_own_cap |= is_own_cap(format, settings.name, inner);
+            self.add(inner);
+        });
+        self.is_unbounded |= read.is_err() && settings.value != b"null";
     }
 
     /// Each fallback is a further attempt, and can have a cap of its own.
@@ -224,6 +243,8 @@ fn is_own_cap(format: UsageFormat, parent: &[u8], member: &Member<'_, '_>) -> bo
         (UsageFormat::Gemini, br#""generationConfig""# | br#""generation_config""#) => {
             matches!(member.name, br#""maxOutputTokens""# | br#""max_output_tokens""#)
         }
+        // The names of `InvokeModel` depend on the model, and `Converse` would ignore them.
+        (UsageFormat::Bedrock, br#""inferenceConfig""#) => member.name == br#""maxTokens""#,
         _ => false,
     };
     // llama.cpp ignores a member of another type.

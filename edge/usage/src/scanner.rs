@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use tollgate_core::response::{ResponseSelection, ResponseSummary, UsageFormat};
 
+use crate::bedrock::FrameStream;
 use crate::event_filter::EventFilter;
 use crate::event_stream::EventStream;
 use crate::inflater::Inflater;
@@ -43,6 +44,7 @@ enum Mode {
 struct Body {
     framing: Framing,
     reader: Reader,
+    may_have_frames: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -53,6 +55,8 @@ enum Framing {
     /// One document or several, as in NDJSON.
     Json,
     Events(EventStream),
+    /// Bedrock's binary event stream.
+    Frames(FrameStream),
 }
 
 impl Scanner {
@@ -73,7 +77,14 @@ impl Scanner {
             head.content_type.windows(4).any(|word| word.eq_ignore_ascii_case(b"json"));
         let framing = Framing::Unknown { claims_json };
         let claims_events = head.content_type.starts_with(b"text/event-stream");
-        Self { mode, claims_events, body: Body { framing, reader: Reader::new(selection) } }
+        let may_have_frames = selection.usage == Some(UsageFormat::Bedrock);
+        let body = Body { framing, reader: Reader::new(selection), may_have_frames };
+        Self { mode, claims_events, body }
+    }
+
+    /// Reads the counts that the format has in the response's headers, whose values `header` finds.
+    pub fn read_headers<'a>(&mut self, header: impl Fn(&str) -> Option<&'a [u8]>) {
+        self.body.reader.read_headers(header);
     }
 
     /// Whether the output can differ from the input.
@@ -136,15 +147,17 @@ impl Body {
     fn finish(mut self, mode: &Mode, claims_events: bool, summary: &mut ResponseSummary) {
         let is_cut = matches!(mode, Mode::Inflate(inflater) if !inflater.is_complete());
         let is_complete = summary.is_complete && !is_cut;
-        match self.framing {
+        match &self.framing {
             Framing::Json if is_complete => self.reader.end_json(),
             Framing::Json => self.reader.cut_json(),
-            Framing::Unknown { .. } | Framing::Events(_) => {}
+            Framing::Frames(frames) if frames.is_broken() => self.reader.end_unreadable_event(),
+            Framing::Unknown { .. } | Framing::Events(_) | Framing::Frames(_) => {}
         }
         let shows_text = match self.framing {
             Framing::Unknown { .. } => !matches!(mode, Mode::Skip),
             Framing::Json => false,
             Framing::Events(_) => claims_events,
+            Framing::Frames(_) => true,
         };
         self.reader.finish(is_complete, shows_text, summary);
     }
@@ -154,6 +167,7 @@ impl Body {
         match &mut self.framing {
             Framing::Unknown { .. } => {}
             Framing::Json => self.reader.feed(rest),
+            Framing::Frames(frames) => frames.feed(rest, &mut self.reader),
             Framing::Events(stream) => {
                 while !rest.is_empty() {
                     rest = &rest[stream.next(rest, &mut self.reader).1..];
@@ -170,6 +184,8 @@ impl Body {
         let start = piece.iter().take_while(is_padding).count();
         self.framing = match piece.get(start) {
             None => return start,
+            // A frame starts with its length in four bytes, which is below 32 MiB.
+            Some(0 | 1) if self.may_have_frames => Framing::Frames(FrameStream::new()),
             Some(b'{' | b'[') => Framing::Json,
             Some(b'"' | b'-' | b'0'..=b'9' | b't' | b'f') if claims_json => Framing::Json,
             Some(_) => Framing::Events(EventStream::default()),

@@ -4,8 +4,11 @@
 
 use tollgate_core::response::{Output, ResponseSummary, Usage, UsageFormat};
 
+use crate::bedrock;
 use crate::document::{Document, ExtraIterations};
-use crate::fields::{BYTES_PER_TOKEN, Count, Counts, Field, add_choice, has_any, parse_model};
+use crate::fields::{
+    BYTES_PER_TOKEN, Count, Counts, Field, add_choice, has_any, max_counts, parse_model,
+};
 use crate::tokenizer::Visitor;
 
 const INPUT_PARTS: [Count; 3] = [Count::Input, Count::CacheRead, Count::CacheWrite];
@@ -16,6 +19,8 @@ pub(crate) struct Tally {
     current: Document,
     counts: Counts,
     extra: Option<Box<ExtraIterations>>,
+    /// Bedrock's own counts. They are final, but the model's may have parts that they lack.
+    host_counts: Option<Box<Counts>>,
     /// As JSON.
     model: Vec<u8>,
     documents: u64,
@@ -53,6 +58,7 @@ impl Tally {
             current: Document::default(),
             counts: Counts::default(),
             extra: None,
+            host_counts: None,
             model: Vec::new(),
             documents: 0,
             deltas: 0,
@@ -74,7 +80,36 @@ impl Tally {
     }
 
     pub(crate) fn has_counts_or_deltas(&self) -> bool {
-        self.counts != Counts::default() || self.current.has_usage() || self.deltas > 0
+        self.counts != Counts::default()
+            || self.host_counts.is_some()
+            || self.current.has_usage()
+            || self.deltas > 0
+    }
+
+    /// Reads the counts that the format has in a response's headers.
+    pub(crate) fn read_headers<'a>(&mut self, header: impl Fn(&str) -> Option<&'a [u8]>) {
+        if self.format != UsageFormat::Bedrock {
+            return;
+        }
+        let mut head = Document::default();
+        for (name, count) in bedrock::HEADERS {
+            head.set(Field::HostCount(count), header(name));
+        }
+        self.host_counts = head.host_counts;
+    }
+
+    /// Notes an error that the upstream has sent outside of any document.
+    pub(crate) const fn fail(&mut self) {
+        self.has_error = true;
+    }
+
+    /// Notes output whose tokens cannot be told.
+    pub(crate) const fn add_opaque(&mut self) {
+        self.has_media = true;
+    }
+
+    fn is_final(&self) -> bool {
+        self.finality == Finality::Final || self.host_counts.is_some()
     }
 
     /// Counts an event with generated text, which is at least one token.
@@ -92,7 +127,7 @@ impl Tally {
 
     /// Whether only the usage seems to be missing. A JSON body without deltas is a finished answer.
     pub(crate) fn awaits_usage(&self, is_json: bool) -> bool {
-        self.finality != Finality::Final && (self.has_text_ended || is_json && self.deltas == 0)
+        !self.is_final() && (self.has_text_ended || is_json && self.deltas == 0)
     }
 
     /// Sets the summary's `has_failed` and `output`. With `shows_text`, all output comes as deltas.
@@ -168,14 +203,16 @@ impl Tally {
         let is_empty = !has_output(&self.counts) && !has_output(&document.counts);
         match self.format {
             _ if document.is_interim => Finality::Interim,
-            UsageFormat::OpenAiEmbeddings => Finality::Final,
+            UsageFormat::OpenAiEmbeddings | UsageFormat::GeminiEmbeddings => Finality::Final,
             UsageFormat::Gemini if !self.has_finish_reason => Finality::Running,
             UsageFormat::Gemini if self.has_second_choice => Finality::Likely,
             UsageFormat::Gemini => Finality::Final,
             _ if !has(Count::Output) && !has(Count::Total) => Finality::Running,
             UsageFormat::OpenAiResponses | UsageFormat::GeminiInteractions => Finality::Final,
-            UsageFormat::Anthropic if self.has_finish_reason => Finality::Final,
-            UsageFormat::Anthropic => Finality::Likely,
+            UsageFormat::Anthropic | UsageFormat::Bedrock if self.has_finish_reason => {
+                Finality::Final
+            }
+            UsageFormat::Anthropic | UsageFormat::Bedrock => Finality::Likely,
             UsageFormat::OpenAiChat if !document.has_choice => Finality::Final,
             // Some servers put zeros into every event, until the real usage follows.
             UsageFormat::OpenAiChat if is_empty && !is_first && self.deltas > 0 => {
@@ -197,7 +234,11 @@ impl Tally {
         if !self.has_counts_or_deltas() && self.text_bytes < BYTES_PER_TOKEN {
             return None;
         }
-        let counts = self.extra.map_or(self.counts, |extra| extra.add_to(self.counts));
+        let is_final = self.is_final() || is_complete && self.finality == Finality::Likely;
+        let mut counts = self.extra.map_or(self.counts, |extra| extra.add_to(self.counts));
+        if let Some(host_counts) = &self.host_counts {
+            counts = max_counts(&counts, host_counts);
+        }
         let [input, output, cache_read, cache_write, reasoning, tool_input, total] =
             counts.map(Option::unwrap_or_default);
         let (input, output) = match self.format {
@@ -207,16 +248,18 @@ impl Tally {
                 (input, output.max(total.saturating_sub(input)))
             }
             UsageFormat::OpenAiResponses => (whole_input(&counts), output),
-            UsageFormat::OpenAiEmbeddings => (input.max(total), 0),
-            UsageFormat::Anthropic => {
+            UsageFormat::OpenAiEmbeddings | UsageFormat::GeminiEmbeddings => (input.max(total), 0),
+            UsageFormat::Anthropic | UsageFormat::Bedrock => {
                 (input.saturating_add(cache_read).saturating_add(cache_write), output)
             }
-            UsageFormat::Gemini | UsageFormat::GeminiInteractions => {
+            // Only embeddings have a total here.
+            UsageFormat::Gemini => {
+                (input.saturating_add(tool_input).max(total), output.saturating_add(reasoning))
+            }
+            UsageFormat::GeminiInteractions => {
                 (input.saturating_add(tool_input), output.saturating_add(reasoning))
             }
         };
-        let is_final =
-            self.finality == Finality::Final || is_complete && self.finality == Finality::Likely;
         let output = match self.finality {
             _ if is_final => output,
             Finality::Running | Finality::Likely if output >= self.deltas => output,
@@ -273,6 +316,12 @@ impl Visitor for Tally {
         self.has_finish_reason |= document.has_finish_reason;
         self.has_error |= document.has_error;
         self.has_media |= document.has_media;
+        // Bedrock passes on the JSON of any model, and that of a new one may have text anywhere.
+        self.has_media |= self.format == UsageFormat::Bedrock && !document.has_field;
+        if let Some(counts) = &document.host_counts {
+            let known = self.host_counts.get_or_insert_default();
+            **known = max_counts(known, counts);
+        }
         self.has_reasoning |= document.has_reasoning;
         self.text_bytes += document.answer_bytes as u64;
         match document.delta_bytes {

@@ -1,5 +1,7 @@
 //! Tests of the public interface, and their shared helpers.
 
+mod bedrock;
+mod embeddings;
 mod envoy;
 mod formats;
 mod framing;

@@ -70,7 +70,7 @@ fn classic_reset_is_delta_or_epoch() {
 fn the_current_draft_lists_every_limit() {
     let expected = pairs(&[
         ("RateLimit-Policy", "\"per _user_\";q=5;w=60, \"limit-1\";q=100;w=60"),
-        ("RateLimit", "\"per _user_\";r=1;t=37, \"limit-1\";r=60;t=37"),
+        ("RateLimit", "\"per _user_\";r=1;t=37;a=1;w=37, \"limit-1\";r=60;t=37;a=60;w=37"),
     ]);
     assert_eq!(headers(HeaderStyle::Draft11, false), expected);
 }

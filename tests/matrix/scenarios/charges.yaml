@@ -30,10 +30,12 @@ config:
     doomed: {<<: *priced, hold_for: 5s}
     background: {<<: *priced, limits: [{<<: *tokens, usage: openai_responses}]}
     masked: {<<: *priced, limits: [{<<: *tokens, usage: gemini}]}
+    invoked: {<<: *priced, limits: [{<<: *tokens, usage: bedrock}]}
 steps:
   # Complete.
   - {bill: /flat, model: json, expect: {fixed: 5}}
   - {bill: /priced, model: json, needs: ends, expect: {fixed: 5, by_status: 10, by_member: 20, by_header: 7, by_tokens: 30, settled: "*cost=30 basis=response"}}
+  - {bill: /invoked, model: bedrock, needs: prompt_reading, expect: {by_tokens: 30}}
   # Denied, refused by the edge, or no upstream reached.
   - {bill: /flat-denied, model: json, expect: {fixed: 0}}
   - {bill: /flat-edited, model: json, headers: {content-type: text/plain}, needs: edge_replies, expect: {fixed: 0}}

@@ -169,6 +169,12 @@ fn response(action: &str, has_usage: bool) -> (String, String) {
             "HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n".into(),
             String::new(),
         ),
+        "bedrock" => {
+            let counts =
+                "x-amzn-bedrock-input-token-count: 10\r\nx-amzn-bedrock-output-token-count: 20";
+            let head = head("200", &format!("application/json\r\n{counts}"));
+            (String::new(), head + &chunk(r#"{"generation":"hi"}"#) + end)
+        }
         "json" => (String::new(), head("200", "application/json") + &chunk(USAGE) + end),
         status => (String::new(), head(status, "application/json") + &chunk("{}") + end),
     }

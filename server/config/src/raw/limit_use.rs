@@ -46,10 +46,11 @@ pub(crate) struct RawLimitUse {
     #[cfg_attr(test, schemars(with = "RawCost"))]
     pub(crate) cost: Option<RawCost>,
     /// Source of the response's usage: `openai_chat`, `openai_responses`, `openai_embeddings`,
-    /// `anthropic`, `gemini`, `gemini_interactions`, `header:NAME`, `trailer:NAME` or
-    /// `body:/POINTER`. Default: none.
+    /// `anthropic`, `gemini`, `gemini_interactions`, `gemini_embeddings`, `bedrock`, `header:NAME`,
+    /// `trailer:NAME` or `body:/POINTER`. Default: none.
     ///
-    /// It makes `usage.total` the default of `cost`. See
+    /// It makes `usage.total` the default of `cost`. With a model's format, Tollgate's own errors
+    /// on the route have the form that this API's SDKs read. See
     /// `docs/concepts/billing.md#costs-from-the-response`.
     #[serde(default)]
     pub(crate) usage: String,

@@ -14,11 +14,12 @@ use tollgate_auth::{
 };
 use tollgate_core::address::parse_address;
 use tollgate_core::error_code::ErrorCode;
-use tollgate_edge::{EdgeRules, FormattedDenial, ProxiedRequest};
+use tollgate_edge::{EdgeRules, FormattedDenial, ProxiedRequest, RetryAdvice};
 use tollgate_proto::authorization::{
     CheckRequestView, CheckResponseView, HttpResponseView, TextPair,
 };
 
+use super::Authorization;
 use super::AuthzResult;
 use super::context_keys::{
     DELAY_METADATA, EDGE_KEY, HOLD_METADATA, IDENTITY_KEY, LIMITS_METADATA, LOGS_LIMITS_KEY,
@@ -151,6 +152,20 @@ fn add_edits<'a>(
 pub(crate) fn denied(denial: &Denial) -> CheckResponseView<'_> {
     let http = deny(&AuthRequest::default(), denial, None, std::iter::empty());
     CheckResponseView { http, metadata: vec![("reason", denial.reason.into())] }
+}
+
+/// Encodes the denial of a known request that gets no verdict.
+pub(crate) fn refusal<R>(
+    authorization: &Authorization,
+    request: &AuthRequest<'_>,
+    denial: &Denial,
+    encode: impl FnOnce(&CheckResponseView<'_>) -> R,
+) -> R {
+    let body = denial.body();
+    let retry = RetryAdvice::default();
+    let formatted = authorization.format_refusal(request, denial.status(), body.as_bytes(), retry);
+    let http = deny(&AuthRequest::default(), denial, formatted.as_ref(), std::iter::empty());
+    encode(&CheckResponseView { http, metadata: vec![("reason", denial.reason.into())] })
 }
 
 /// A denial, in gRPC form for gRPC clients.

@@ -11,7 +11,7 @@ use tollgate_edge::{BodyReader, BodyReading, BufferBudget, BufferError, RequestB
 use tollgate_proto::authorization::{BodyView, CheckResponseView};
 
 use super::other_proxies::WITHOUT_BODY;
-use super::{AuthzResult, AuthzService, after_delay, envoy_denial, response};
+use super::{AuthzResult, AuthzService, after_delay, refusal, response};
 use crate::call_info::CallInfo;
 use crate::snapshot::{ActiveConfig, Authorization};
 
@@ -80,7 +80,7 @@ impl AuthzService {
         let buffers = BufferBudget::new(self.decider.buffers(), caller.unwrap_or_default());
         read(reader, request, sent, &buffers).await.map_err(|_| {
             self.count_refused(DenialKind::Unavailable);
-            encode(&envoy_denial(&Denial::new(reasons::OVERFLOW)))
+            refusal(&active.authorization, request, &Denial::new(reasons::OVERFLOW), encode)
         })
     }
 }

@@ -73,7 +73,7 @@ pub use self::context_keys::{
 use self::decision_log::DecisionLogger;
 pub use self::envoy::{FIRST_KEY, encode_grpc_message, identity_values};
 pub(crate) use self::envoy::{
-    denied as envoy_denial, is_grpc, parse_request as parse_envoy_request, response,
+    denied as envoy_denial, is_grpc, parse_request as parse_envoy_request, refusal, response,
 };
 pub(crate) use self::forward_auth::ProxyKind;
 use self::limit_result::{Headers, LimitResult};

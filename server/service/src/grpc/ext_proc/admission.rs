@@ -82,16 +82,34 @@ impl Admission<'_> {
     ) -> Result<Relay, Stop> {
         let head = match channel.next().await? {
             Message::Headers(Direction::Request, head) => head,
-            Message::Headers(Direction::Response, head) if is_early_reply(&head) => {
+            Message::Headers(Direction::Response, head) if head::is_early_reply(&head) => {
                 return Relay::pass_early_reply(&head, channel).await;
             }
             _ => return Err(processor.misconfigured(NO_HEADERS)),
         };
+        let admitted = Self::start(processor, &call, &head, channel, charges).await;
+        admitted.map_err(|stop| {
+            if !matches!(stop, Stop::Deny(_) | Stop::Fail(_)) {
+                return stop;
+            }
+            let Some(request) = call.request(&head, false) else { return stop };
+            stop.formatted(&processor.service.authorize.snapshot().authorization, &request)
+        })
+    }
+
+    /// Checks the filter's settings, and then admits the request.
+    async fn start(
+        processor: &Processor,
+        call: &CallMetadata,
+        head: &Head,
+        channel: &mut Channel,
+        charges: &mut Option<Box<Charges>>,
+    ) -> Result<Relay, Stop> {
         let modes = head.modes.ok_or_else(|| processor.misconfigured(NO_MODES))?;
         if [modes.request, modes.response].contains(&BodySendMode::Grpc) {
             return Err(Stop::Unreadable);
         }
-        if head::has_ext_authz_decision(&head) {
+        if head::has_ext_authz_decision(head) {
             return Err(processor.misconfigured(DECIDED_TWICE));
         }
         if head.attribute(EARLIER_DECISION).is_some() {
@@ -106,10 +124,9 @@ impl Admission<'_> {
         }
         let buffers = processor.service.decider.buffers();
         let body = BufferBudget::new(buffers, CallerId::default()).empty();
-        let upload = Upload::new(&head, modes, call.sends_body_on_demand, body);
+        let upload = Upload::new(head, modes, call.sends_body_on_demand, body);
         let head_memory = buffers.permit(CallerId::default());
         let active = processor.service.authorize.snapshot();
-        let (call, head) = (&call, &head);
         Admission { processor, call, head, channel, charges, active, upload, head_memory }
             .admit()
             .await
@@ -325,15 +342,6 @@ impl Admission<'_> {
         }
         head::add_difference(&before, &headers, &mut allowed.request_edits);
         Ok(())
-    }
-}
-
-/// Whether Envoy has answered a request before the filter saw it, as with a CORS preflight. Any
-/// other response shows that the filter lets requests pass undecided.
-fn is_early_reply(head: &Head) -> bool {
-    match head.attribute("response.code_details") {
-        Some(details) => !matches!(details, "via_upstream" | "direct_response"),
-        None => head.text("x-envoy-upstream-service-time").is_none(),
     }
 }
 

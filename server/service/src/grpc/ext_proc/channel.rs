@@ -170,6 +170,8 @@ impl Channel {
                 denial_reply(envoy_denial(&Denial::new(reasons::UNREADABLE_REQUEST)))
             }
             Stop::Respond(response) => *response,
+            Stop::Deny(denial) => denial_reply(envoy_denial(&denial)),
+            Stop::Fail(error) => error_reply(&error),
         };
         if !self.is_forwarded {
             // The client's next request must find the slot free.

@@ -90,6 +90,15 @@ impl CallMetadata {
     }
 }
 
+/// Whether Envoy has answered a request before the filter saw it, as with a CORS preflight. Any
+/// other response shows that the filter lets requests pass undecided.
+pub(super) fn is_early_reply(head: &Head) -> bool {
+    match head.attribute("response.code_details") {
+        Some(details) => !matches!(details, "via_upstream" | "direct_response"),
+        None => head.text("x-envoy-upstream-service-time").is_none(),
+    }
+}
+
 /// Whether Envoy's ext_authz filter has asked Tollgate too. OPA's IDs of decisions are UUIDs.
 pub(super) fn has_ext_authz_decision(head: &Head) -> bool {
     head.ext_authz_decision.as_deref().is_some_and(DecisionId::is_text)

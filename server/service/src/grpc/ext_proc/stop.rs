@@ -1,13 +1,15 @@
 //! The ways in which a stream ends, and the responses that Envoy sends in Tollgate's name.
 
 use bytes::Bytes;
-use tollgate_auth::Denial;
-use tollgate_edge::{BufferError, EdgeError, codes};
+use http::Response;
+use http::header::RETRY_AFTER;
+use tollgate_auth::{AuthRequest, Denial};
+use tollgate_edge::{BufferError, EdgeError, RetryAdvice, codes};
 use tollgate_proto::authorization::{CheckResponseView, HttpResponseView, TextPair};
 use tollgate_proto::ext_proc::{HeaderEdits, Reply};
 
 use super::super::frame::FrameBuffer;
-use crate::authorize::envoy_denial;
+use crate::authorize::{Authorization, envoy_denial, refusal};
 use crate::codes::{DISK_FAULT, TIMED_OUT};
 use crate::holds::{ONLY_BILL, PENDING_KEY};
 
@@ -27,12 +29,41 @@ pub(super) enum Stop {
     Unreadable,
     /// The client gets this response, or loses the one that has begun.
     Respond(Box<Reply>),
+    /// Likewise for a denial without a verdict, which can still get its route's format.
+    Deny(Box<Denial>),
+    /// Likewise for an error of the edge's parts.
+    Fail(Box<EdgeError>),
 }
 
 impl Stop {
     /// A denial without a verdict.
     pub(super) fn deny(denial: &Denial) -> Self {
-        Self::Respond(Box::new(denial_reply(envoy_denial(denial))))
+        Self::Deny(Box::new(denial.clone()))
+    }
+
+    /// Gives a refusal the format that a denial of this request would have.
+    pub(super) fn formatted(
+        self,
+        authorization: &Authorization,
+        request: &AuthRequest<'_>,
+    ) -> Self {
+        match self {
+            Self::Deny(denial) => refusal(authorization, request, &denial, Self::denied),
+            Self::Fail(error) => {
+                let mut response = error.to_response();
+                let after = response.headers().get(RETRY_AFTER).and_then(|it| it.to_str().ok());
+                let retry = RetryAdvice { after, is_lasting: false };
+                let status = response.status().as_u16();
+                if let Some(formatted) =
+                    authorization.format_refusal(request, status, response.body(), retry)
+                {
+                    response.headers_mut().extend(formatted.headers);
+                    *response.body_mut() = formatted.body.into();
+                }
+                Self::Respond(Box::new(response_reply(&response, error.reason())))
+            }
+            other => other,
+        }
     }
 
     /// The denial that ext_authz would send.
@@ -51,7 +82,7 @@ impl Stop {
 
 impl From<EdgeError> for Stop {
     fn from(error: EdgeError) -> Self {
-        Self::Respond(Box::new(error_reply(&error)))
+        Self::Fail(Box::new(error))
     }
 }
 
@@ -73,14 +104,17 @@ pub(super) fn frame(reply: &Reply) -> Bytes {
 }
 
 pub(super) fn error_reply(error: &EdgeError) -> Reply {
-    let response = error.to_response();
+    response_reply(&error.to_response(), error.reason())
+}
+
+fn response_reply(response: &Response<Bytes>, reason: &'static str) -> Reply {
     let mut headers = HeaderEdits::default();
     for (name, value) in response.headers() {
         headers.set(name.as_str(), value.as_bytes());
     }
     let status = response.status().as_u16();
     let grpc_code = u8::try_from(codes::grpc_code(status)).ok();
-    let metadata = last_metadata(&[("reason", error.reason().into())]);
+    let metadata = last_metadata(&[("reason", reason.into())]);
     Reply::immediate(status, grpc_code, headers, response.body()).with_metadata(metadata)
 }
 
