@@ -43,7 +43,17 @@ impl Algorithm {
 
     /// Whether the verification key can also sign.
     pub const fn is_symmetric(self) -> bool {
-        matches!(self, Self::Hs256 | Self::Hs384 | Self::Hs512)
+        self.secret_bytes_min().is_some()
+    }
+
+    /// The length of an HMAC's hash, which its secret must have at least (RFC 7518 §3.2).
+    pub const fn secret_bytes_min(self) -> Option<usize> {
+        match self {
+            Self::Hs256 => Some(32),
+            Self::Hs384 => Some(48),
+            Self::Hs512 => Some(64),
+            _ => None,
+        }
     }
 }
 

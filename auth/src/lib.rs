@@ -28,6 +28,7 @@ pub mod reasons;
 mod renames;
 mod request;
 mod requirement;
+mod set_cookies;
 #[cfg(test)]
 mod test_vectors;
 mod trusted_proxy;
@@ -73,8 +74,10 @@ pub use self::request::{
     SCREENED_KEY, SCREENING_KEY,
 };
 pub use self::requirement::{AuthnOutcome, Requirement};
+pub use self::set_cookies::SetCookies;
 pub use self::trusted_proxy::{TrustedProxy, network_contains, parse_network};
 pub use self::unavailable::Unavailable;
 pub use self::upstream_headers::{
     HeaderError, HeaderMutations, HeaderPolicy, HeaderSource, Injection, ReservedHeaders,
 };
+pub use self::upstream_headers::{is_envoy_header, is_removable_header};

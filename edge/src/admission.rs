@@ -64,6 +64,7 @@ impl<D: Decide> Edge<D> {
         let needs_caller = admission.queues && self.pools.waiting.is_short()
             || waits_for_slots && self.pools.requests.is_short();
         let mut stage = Stage::Whole;
+        let mut cookies = Vec::new();
         let mut caller = exchange.shares.caller();
         // An offline edge has one request at a time, whose limits it reports from one decision.
         if (reads_body || needs_caller) && self.upstreams.stand_in.is_none() {
@@ -80,6 +81,7 @@ impl<D: Decide> Edge<D> {
             };
             stage = Stage::Screened;
             caller = screened;
+            cookies = verdict.screening_cookies();
         }
         if reads_body || waits_for_slots {
             exchange.enter_as(caller, ctx)?;
@@ -113,6 +115,7 @@ impl<D: Decide> Edge<D> {
         } else {
             out_of_line(|| self.decide_in_turn(&state, ctx, parts, exchange)).await?
         };
+        verdict.add_cookies(cookies);
         // Before the wait, so that a queued request can be ended too.
         exchange.start_watch(&mut verdict, ctx, &parts.headers, Some(&state.body));
         exchange.record.limits = state.applied.take();

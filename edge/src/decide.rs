@@ -161,7 +161,7 @@ pub struct Allowed {
     pub set: Vec<(HeaderName, HeaderValue)>,
     /// Credential query parameters to strip, spelled as received.
     pub stripped_parameters: Vec<String>,
-    /// Rate limit headers for the response.
+    /// Rate limit headers for the response, and the cookies that a provider's service has set.
     pub limit_headers: Vec<(HeaderName, HeaderValue)>,
     /// Whether the response is for this client alone.
     pub is_private: bool,

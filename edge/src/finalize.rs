@@ -10,6 +10,7 @@ use crate::headers::rate_limit;
 use crate::response::ResponseBody;
 use crate::route_table::Route;
 use crate::routing::RoutedRequest;
+use crate::service_cookies;
 use crate::template::TemplateVars;
 
 /// Adds rate limit, caching and route headers to a response.
@@ -30,7 +31,11 @@ pub(crate) fn finalize_response(
         is_personal = is_personal || caching.inspect_edited(headers, &allowed);
     }
     caching.enforce(headers, is_personal);
-    rate_limit::add(headers, allowed.limit_headers, response_headers);
+    if service_cookies::are_among(&allowed.limit_headers) {
+        service_cookies::add(headers, allowed.limit_headers, response_headers);
+    } else {
+        rate_limit::add(headers, allowed.limit_headers, response_headers);
+    }
     response
 }
 

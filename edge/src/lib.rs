@@ -74,6 +74,7 @@ mod route_action;
 mod route_preview;
 mod route_table;
 mod routing;
+mod service_cookies;
 mod short_timeouts;
 mod status_match;
 mod sticky_cookie;

@@ -14,8 +14,7 @@ use rustix::fs::{Access, access};
 use tollgate_config::state_dir::StateDirs;
 use tollgate_config::{Config, HostProblem, LogTarget};
 use tollgate_core::time::{Clock, NANOS_PER_SECOND};
-use tollgate_listen::budget::MemoryBudget;
-use tollgate_listen::tls::{Protocol, Tls, TlsAcceptor};
+use tollgate_listen::tls::Tls;
 use tollgate_registry::access::AccessControl;
 use tollgate_runtime::clock::SystemClock;
 
@@ -28,19 +27,15 @@ pub fn inspect_host(config: &Config) -> Vec<HostProblem> {
     let tokens = AccessControl::open(tokens, Vec::new(), Arc::clone(&clock)).err();
     let tokens =
         tokens.map(|error| (Some("listeners.admin.tokens_file"), format!("{FATAL}: {error}")));
-    let expired =
-        certificates(config).filter(|(_, tls)| is_expired(tls, &clock)).map(|(key, _)| {
-            (
-                Some(key),
-                "a TLS certificate has expired, so clients will reject it; renew the certificate"
-                    .to_owned(),
-            )
-        });
+    let now = i64::try_from(clock.wall().as_nanos() / NANOS_PER_SECOND).unwrap_or(i64::MAX);
+    let of_certificates = certificates(config).flat_map(|(key, tls)| {
+        tls.warnings(now).into_iter().map(move |warning| (Some(key), warning))
+    });
     let otlp = tollgate_otlp::Settings::from_env();
     let cas = tollgate_listen::tls::DefaultCas::from_variables(std::env::var_os);
     let variables = otlp.warnings.into_iter().chain(cas.warnings).map(|warning| (None, warning));
     let mut problems = inspect_paths_and_addresses(&with_default_dir(config));
-    let others = tokens.into_iter().chain(expired).chain(variables);
+    let others = tokens.into_iter().chain(of_certificates).chain(variables);
     problems.extend(others.map(|(key, message)| HostProblem { key, message }));
     problems
 }
@@ -124,15 +119,6 @@ fn certificates(config: &Config) -> impl Iterator<Item = (&'static str, &Tls)> {
     let others =
         others.map(|(_, other)| ("listeners.edge.additional_addresses", other.tls.as_ref()));
     named.into_iter().chain(others).filter_map(|(key, tls)| Some((key, tls?)))
-}
-
-fn is_expired(tls: &Tls, clock: &Arc<dyn Clock>) -> bool {
-    let budget = MemoryBudget::new(usize::MAX);
-    let loaded = TlsAcceptor::tls("check", tls, Protocol::Either, budget, Arc::clone(clock));
-    let now = i64::try_from(clock.wall().as_nanos() / NANOS_PER_SECOND).unwrap_or(i64::MAX);
-    loaded.is_ok_and(|(_, reloader)| {
-        reloader.status().snapshot().not_after.is_some_and(|end| end <= now)
-    })
 }
 
 /// Why `address` cannot be bound, if its IP address is not this machine's.

@@ -86,6 +86,11 @@ impl Authorizer {
             return verdict;
         }
         let outcome = Err(Denial::new(reasons::CLOCKS_DISAGREE));
-        AuthVerdict { route: verdict.route, outcome, ..AuthVerdict::undecided() }
+        AuthVerdict {
+            route: verdict.route,
+            outcome,
+            cookies: verdict.cookies,
+            ..AuthVerdict::undecided()
+        }
     }
 }

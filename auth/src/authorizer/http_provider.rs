@@ -22,7 +22,7 @@ use crate::jwt::Revocations;
 use crate::minted::MintedToken;
 use crate::{
     AuthRequest, AuthnOutcome, AuthnResult, CredentialError, Denial, Identity, Requirement,
-    Unavailable, reasons,
+    SetCookies, Unavailable, reasons,
 };
 
 /// Credentials that are remembered as accepted; about 100 bytes each.
@@ -75,8 +75,10 @@ impl HttpProvider {
         now: Wall,
     ) -> AuthnAttempt<'a> {
         let sources = &self.service.sources;
+        let mut cookies = SetCookies::default();
         if sources.is_empty() && peers.of_route.is_empty() {
-            return AuthnAttempt::new(self.ask(Subject::Nobody, request, peers.all, now).await);
+            let result = self.ask(Subject::Nobody, request, peers.all, now, &mut cookies).await;
+            return AuthnAttempt::new(result).with_cookies(cookies);
         }
         let found = match find(sources, request) {
             Ok(found) => found,
@@ -91,20 +93,24 @@ impl HttpProvider {
             Ok(true) => AuthnResult::Invalid(CredentialError::Refused(reasons::FOREIGN_TOKEN)),
             Ok(false) => {
                 let from = sources.iter().position(|it| it == found.source).unwrap_or_default();
-                self.ask(Subject::Credential(&found.text, from), request, peers.all, now).await
+                let subject = Subject::Credential(&found.text, from);
+                self.ask(subject, request, peers.all, now, &mut cookies).await
             }
             Err(unavailable) => AuthnResult::Unavailable(unavailable),
         };
         AuthnAttempt::with_credential(found, result, is_foreign == Ok(true))
             .forwarded_if(self.is_forwarded)
+            .with_cookies(cookies)
     }
 
+    /// Adds to `cookies` what the service sets when it allows.
     async fn ask(
         &self,
         subject: Subject<'_>,
         request: &AuthRequest<'_>,
         providers: &[Provider],
         now: Wall,
+        cookies: &mut SetCookies,
     ) -> AuthnResult {
         if self.revocations.is_cut_off() {
             return AuthnResult::Unavailable(Unavailable(reasons::STALE_REVOCATIONS));
@@ -115,7 +121,7 @@ impl HttpProvider {
         };
         let mut first: Option<Arc<Identity>> = None;
         for text in &texts {
-            match (self.lookup(text, subject, request, now).await, &first) {
+            match (self.lookup(text, subject, request, now, cookies).await, &first) {
                 (AuthnResult::Verified(identity), None) => first = Some(identity),
                 (AuthnResult::Verified(other), Some(first)) if other.is_same_caller(first) => {}
                 (AuthnResult::Verified(_), Some(_)) => return AuthnResult::Invalid(AMBIGUOUS),
@@ -173,6 +179,7 @@ impl HttpProvider {
         subject: Subject<'_>,
         request: &AuthRequest<'_>,
         now: Wall,
+        cookies: &mut SetCookies,
     ) -> AuthnResult {
         let introspector = &self.introspector;
         let outcome = match (introspector.cached(text, now), subject) {
@@ -199,7 +206,10 @@ impl HttpProvider {
             }
         };
         match outcome {
-            Ok(Ok(token)) => with_proof(&token.identity, text, introspector, request),
+            Ok(Ok(token)) => {
+                cookies.merge(token.cookies.clone());
+                with_proof(&token.identity, text, introspector, request)
+            }
             Ok(Err(refused)) => AuthnResult::Invalid(refused),
             Err(unavailable) => AuthnResult::Unavailable(unavailable),
         }
@@ -270,7 +280,8 @@ impl Authorizer {
         let subject = if caller.is_anonymous { Subject::Nobody } else { Subject::Caller(&caller) };
         for (attempt, provider) in attempts.iter_mut().zip(of_route) {
             if let Some(judge) = provider.judge() {
-                attempt.outcome = ambient(Box::pin(judge.ask(subject, request, all, now)).await);
+                let asked = judge.ask(subject, request, all, now, &mut attempt.cookies);
+                attempt.outcome = ambient(Box::pin(asked).await);
             }
         }
         attempts
@@ -295,7 +306,8 @@ impl Authorizer {
                 && matches!(find(&service.sources, request), Err(AuthnResult::Missing))
         });
         let Some(provider) = lacking else { return };
-        let result = provider.ask(Subject::Nobody, request, &newer.providers, now).await;
+        let cookies = &mut verdict.cookies;
+        let result = provider.ask(Subject::Nobody, request, &newer.providers, now, cookies).await;
         if let AuthnResult::Invalid(relayed @ CredentialError::Relayed(..)) = result {
             let reason = reasons::NO_CREDENTIALS.name();
             verdict.deny(rule.challenge(Denial { reason, ..Denial::from(relayed) }));

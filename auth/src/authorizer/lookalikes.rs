@@ -127,6 +127,7 @@ impl Authorizer {
             let mut other = AuthVerdict::undecided();
             let outcome = self.run_checks(newer, &read, assumed, now, &mut other).await;
             let mut result = outcome.map(|allowed| allowed.identity);
+            verdict.cookies.merge(other.cookies);
             if let (Ok(identity), Ok(own)) = (&result, &mut verdict.outcome)
                 && !identity.is_anonymous
                 && !identity.is_same_caller(&own.identity)
@@ -135,7 +136,9 @@ impl Authorizer {
                 if own.identity.is_anonymous {
                     own.identity = Arc::clone(verdict.identity.insert(Arc::clone(identity)));
                     own.fails_open = false;
-                    let credentials = self.authenticate(route, newer, request, assumed, now).await;
+                    let cookies = &mut verdict.cookies;
+                    let credentials =
+                        self.authenticate(route, newer, request, assumed, now, cookies).await;
                     own.stripped.extend(credentials.into_iter().flat_map(|(_, carriers)| carriers));
                 } else {
                     result = Err(cause.refusal());

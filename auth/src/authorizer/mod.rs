@@ -63,7 +63,8 @@ use crate::denial::Denial;
 use crate::reasons;
 use crate::{
     Assumptions, AuthRequest, AuthnResult, Carrier, ClientStore, CredentialError, Identity,
-    NormalizedTarget, Policy, PolicyContext, PolicyResult, Renames, Requirement, RouteLimit, jwt,
+    NormalizedTarget, Policy, PolicyContext, PolicyResult, Renames, Requirement, RouteLimit,
+    SetCookies, jwt,
 };
 
 /// The context key with which a proxy names a request's route.
@@ -105,13 +106,27 @@ pub struct AuthVerdict<'a> {
     pub limits: Cow<'a, [RouteLimit]>,
     /// Allowed or denied.
     pub outcome: Result<Authorized<'a>, Denial>,
+    /// What services have set for the client. A later denial does not undo a session's renewal.
+    pub cookies: SetCookies,
 }
 
 impl AuthVerdict<'_> {
+    /// The verdict for a request that is denied before its route is known.
+    #[inline]
+    pub fn denied(denial: Denial) -> Self {
+        Self {
+            route: None,
+            identity: None,
+            shadow: None,
+            limits: Cow::Borrowed(&[]),
+            outcome: Err(denial),
+            cookies: SetCookies::default(),
+        }
+    }
+
     #[inline]
     fn undecided() -> Self {
-        let outcome = Err(Denial::new(reasons::NOT_JUDGED));
-        Self { route: None, identity: None, shadow: None, limits: Cow::Borrowed(&[]), outcome }
+        Self::denied(Denial::new(reasons::NOT_JUDGED))
     }
 
     /// Denies the request, which then spends none of its route's limits.
@@ -194,7 +209,9 @@ impl Authorizer {
         }
         let (identity, mut stripped) = match assumed.and_then(|it| self.assume(rule, it)) {
             Some(identity) => (identity?, Vec::new()),
-            None => self.authenticate(rule, newer, request, assumed, now).await?,
+            None => {
+                self.authenticate(rule, newer, request, assumed, now, &mut verdict.cookies).await?
+            }
         };
         let identity = self.apply_record(newer, identity, assumed.is_some(), verdict)?;
         rule.check_scopes(&identity, assumed)?;
@@ -333,6 +350,7 @@ impl Authorizer {
         request: &AuthRequest<'a>,
         assumed: Option<&Assumptions>,
         now: Wall,
+        cookies: &mut SetCookies,
     ) -> Result<(Arc<Identity>, Vec<Carrier<'a>>), Denial> {
         let (requirement, providers) = match &rule.access {
             RouteAccess::Public => return Ok((Arc::clone(&self.anonymous), Vec::new())),
@@ -340,6 +358,9 @@ impl Authorizer {
             RouteAccess::Required { requirement, providers, .. } => (requirement, providers),
         };
         let mut results = self.run_providers(requirement, providers, newer, request, now).await?;
+        for attempt in &mut results {
+            cookies.merge(std::mem::take(&mut attempt.cookies));
+        }
         if let Some(assumed) = assumed {
             self.assume_credentials(&assumed.credentials, providers, now, &mut results);
         }

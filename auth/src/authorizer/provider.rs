@@ -13,7 +13,7 @@ use crate::jwt::{self, Token};
 use crate::reasons;
 use crate::{
     ApiKeys, AuthRequest, AuthnOutcome, AuthnResult, Carrier, Certificates, CredentialError,
-    CredentialSource, Fingerprint, TrustedProxy,
+    CredentialSource, Fingerprint, SetCookies, TrustedProxy,
 };
 
 /// An authentication provider.
@@ -90,6 +90,8 @@ pub(super) struct AuthnAttempt<'a> {
     copies: Box<[Carrier<'a>]>,
     /// Whether the upstream gets them, too.
     is_forwarded: bool,
+    /// What the provider's service has set for this request.
+    pub(super) cookies: SetCookies,
 }
 
 impl<'a> AuthnAttempt<'a> {
@@ -104,6 +106,7 @@ impl<'a> AuthnAttempt<'a> {
             carrier: None,
             copies: Box::default(),
             is_forwarded: false,
+            cookies: SetCookies::default(),
         }
     }
 
@@ -119,6 +122,10 @@ impl<'a> AuthnAttempt<'a> {
     #[inline]
     pub(super) fn forwarded_if(self, is_forwarded: bool) -> Self {
         Self { is_forwarded, ..self }
+    }
+
+    pub(super) fn with_cookies(self, cookies: SetCookies) -> Self {
+        Self { cookies, ..self }
     }
 
     fn carriers(&self) -> impl Iterator<Item = &Carrier<'a>> {

@@ -296,11 +296,12 @@ impl Introspector {
                 }
             }
         };
-        let outcome = call.await;
-        if !is_shared || !matches!(&outcome, Ok(Err(error)) if error.sets_cookie()) {
-            return outcome;
+        // Cookies are for the request that has started the call. A refusal is useless without them.
+        match call.await {
+            Ok(Ok(token)) if is_shared => return Ok(Ok(token.without_cookies())),
+            Ok(Err(error)) if is_shared && error.sets_cookie() => {}
+            outcome => return outcome,
         }
-        // Those cookies are for the request that has started the call.
         let (this, text) = (Arc::clone(self), Box::<str>::from(text));
         let task = async move { this.call_with_timeout(&text, &miss, source).await };
         let task = AbortOnDropHandle::new(TaskTracker::new().spawn_on(task, &self.runtime));
@@ -360,7 +361,7 @@ impl Introspector {
         let result = answer.result.map(Arc::new);
         self.log.report_answer(!result.as_ref().is_err_and(CredentialError::is_inactive));
         match &result {
-            Ok(token) => self.active.insert(digest, (started + lifetime, Arc::clone(token))),
+            Ok(token) => self.active.insert(digest, (started + lifetime, token.without_cookies())),
             Err(error) => {
                 self.active.remove(&digest);
                 if !error.sets_cookie() {

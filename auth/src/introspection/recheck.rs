@@ -151,6 +151,12 @@ impl Introspector {
         }
         let miss = Miss { digest, was_active: true, is_trusted: true, caller };
         let outcome = Box::pin(self.call_with_timeout(&text, &miss, None)).await;
+        if let Ok(Ok(token)) = &outcome
+            && !token.cookies.is_empty()
+        {
+            // Nobody gets these cookies, so the client's next request must ask for its own.
+            self.active.insert(digest, (started, token.without_cookies()));
+        }
         let is_revoked = matches!(&outcome, Ok(Err(error)) if error.is_inactive())
             && expiry.is_none_or(|expiry| clock::now() < expiry);
         if !is_known && matches!(outcome, Ok(Err(_))) {

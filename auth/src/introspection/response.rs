@@ -7,7 +7,7 @@ use tollgate_core::time::Wall;
 
 use super::Answer;
 use crate::jwt::{JwtError, RegisteredClaims, Revocations, Settings};
-use crate::{Claims, CredentialError, Identity, Proof, reasons};
+use crate::{Claims, CredentialError, Identity, Proof, SetCookies, reasons};
 
 /// A result's memory beside its claims: the identity, the key and the cache's slot.
 const ENTRY_BYTES: usize = 1_024;
@@ -33,6 +33,8 @@ pub(crate) struct ActiveToken {
     pub(crate) identity: Arc<Identity>,
     /// `None` for a service.
     pub(crate) registered: Option<RegisteredClaims>,
+    /// What a service sets for the request that has started the call. A cached result has none.
+    pub(crate) cookies: SetCookies,
     /// Approximate size in memory.
     pub(super) bytes: usize,
 }
@@ -57,7 +59,8 @@ impl ActiveToken {
         let mut identity = settings.mapping.identity(&settings.name, Arc::new(claims), tenant);
         identity.set_token_proof(&registered, settings.leeway);
         let registered = Some(registered);
-        Ok(Self { identity: Arc::new(identity), registered, bytes: bytes + ENTRY_BYTES })
+        let cookies = SetCookies::default();
+        Ok(Self { identity: Arc::new(identity), registered, cookies, bytes: bytes + ENTRY_BYTES })
     }
 
     /// The caller that a service has allowed. With neither a credential nor a name, it is anonymous.
@@ -73,7 +76,22 @@ impl ActiveToken {
             identity.is_anonymous = true;
         }
         identity.proof = Proof::of_service();
-        Self { identity: Arc::new(identity), registered: None, bytes: bytes + ENTRY_BYTES }
+        let cookies = SetCookies::default();
+        Self { identity: Arc::new(identity), registered: None, cookies, bytes: bytes + ENTRY_BYTES }
+    }
+
+    /// The result as other requests may get it.
+    pub(super) fn without_cookies(self: &Arc<Self>) -> Arc<Self> {
+        if self.cookies.is_empty() {
+            return Arc::clone(self);
+        }
+        // Only a service sets cookies, and its results have no registered claims.
+        Arc::new(Self {
+            identity: Arc::clone(&self.identity),
+            registered: None,
+            cookies: SetCookies::default(),
+            bytes: self.bytes,
+        })
     }
 
     /// Whether `exp` has passed, so that only the issuer can say if the token still holds.

@@ -74,7 +74,10 @@ impl Service {
         let has_credential = question.credential.is_some();
         let answer =
             service_answer::read(&response, self.settings.protocol, has_credential, claims)?;
-        if answer.result.is_ok() && response.headers().contains_key(SET_COOKIE) {
+        if self.settings.protocol == Protocol::ForwardAuth
+            && answer.result.as_ref().is_ok_and(|token| token.cookies.is_empty())
+            && response.headers().contains_key(SET_COOKIE)
+        {
             self.report_dropped_cookie(&claims.name);
         }
         Ok(answer)
@@ -84,7 +87,8 @@ impl Service {
         if !self.has_dropped_cookie.swap(true, Ordering::Relaxed) {
             log!(
                 events::SERVICE_COOKIE_DROPPED, %provider,
-                "the service sets a cookie when it allows a request; clients do not get it"
+                "the client gets none of the service's cookies, because they exceed 16 cookies or \
+                 16 KiB, or are not UTF-8"
             );
         }
     }

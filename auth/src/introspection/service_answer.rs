@@ -16,7 +16,9 @@ use super::response::ActiveToken;
 use super::{Answer, Protocol};
 use crate::jwks::Freshness;
 use crate::jwt::{ClaimMapping, Settings, strict_json};
-use crate::{Claims, CredentialError, CustomResponse, DenialKind, IdentityField, reasons};
+use crate::{
+    Claims, CredentialError, CustomResponse, DenialKind, IdentityField, SetCookies, reasons,
+};
 
 /// Begins the name of a claim that is a header of the answer.
 const HEADER_PREFIX: &str = "header:";
@@ -93,7 +95,9 @@ fn read_session(
     let (mut claims, bytes): (Claims, usize) = parsed.unwrap_or_default();
     let is_ended = claims.get("active").is_some_and(|active| *active != true);
     let bytes = bytes + add_headers(&mut claims, response.headers(), &settings.mapping)?;
-    let token = ActiveToken::from_service(claims, bytes, has_credential, settings);
+    let mut token = ActiveToken::from_service(claims, bytes, has_credential, settings);
+    let lines = header_lines(response.headers(), "set-cookie").unwrap_or_default();
+    token.cookies = SetCookies::new(&lines).unwrap_or_default();
     let identity = &token.identity;
     let is_named = identity.user.is_some() || identity.client.is_some();
     let needs_name = has_credential && !settings.mapping.user.is_empty();

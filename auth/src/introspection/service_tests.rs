@@ -228,6 +228,17 @@ async fn concurrent_requests_share_no_cookie() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_request_that_calls_gets_a_renewed_session() {
+    let text = "204|x-user: ann|set-cookie: a=1|set-cookie: b=2|";
+    let (it, calls) = introspector();
+    let mut outcomes = join_all((0..3).map(|_| ask(&it, text, false))).await;
+    outcomes.push(ask(&it, text, false).await);
+    let cookies = outcomes.into_iter().map(|it| it.unwrap().unwrap().cookies.clone().into_lines());
+    assert_eq!(Vec::from_iter(cookies), [vec!["a=1", "b=2"], vec![], vec![], vec![]]);
+    assert_eq!(calls.load(Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn flood_spares_known_callers() {
     let (it, calls) = introspector();
     for number in 0..500 {

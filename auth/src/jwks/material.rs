@@ -25,12 +25,16 @@ pub enum KeyError {
     #[error("unsupported curve (`crv`): expected P-256, P-384 or Ed25519")]
     Curve,
     /// The key is for encryption, or for signing only.
-    #[error(
-        "the key is a private key, or its `use` or `key_ops` does not allow verifying signatures"
-    )]
+    #[error("the key's `use` or `key_ops` does not allow verifying signatures")]
     Purpose,
+    /// A private key in a PEM file.
+    #[error("it is a private key; export its public key with `openssl pkey -pubout -in FILE`")]
+    Private,
+    /// A valid key of a kind that no algorithm here uses, with the kind and the remedy.
+    #[error("{0}")]
+    Unsupported(&'static str),
     /// The key's `alg` is unknown, or does not fit its type, curve and size.
-    #[error("the key's algorithm (`alg`) is unknown or does not match the key's type and size")]
+    #[error("the key's algorithm (`alg`) is unsupported or does not match the key's type and size")]
     Algorithm,
     /// Too weak to trust, with the reason.
     #[error("the key is too weak: {0}")]
@@ -52,9 +56,9 @@ impl KeyError {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Malformed(_) => "malformed",
-            Self::Type => "type",
+            Self::Type | Self::Unsupported(_) => "type",
             Self::Curve => "curve",
-            Self::Purpose => "purpose",
+            Self::Purpose | Self::Private => "purpose",
             Self::Algorithm => "algorithm",
             Self::Weak(_) => "weak",
             Self::Symmetric => "symmetric",
@@ -192,7 +196,7 @@ fn hmac_verifiers(
     let verifiers: Vec<_> = all
         .into_iter()
         .filter(|(algorithm, _)| required.is_none_or(|required| required == *algorithm))
-        .filter(|(_, hash)| secret.len() >= hash.digest_algorithm().output_len)
+        .filter(|(algorithm, _)| Some(secret.len()) >= algorithm.secret_bytes_min())
         .map(|(algorithm, hash)| {
             (algorithm, VerifyingKey::Mac(Box::new(hmac::Key::new(hash, secret))))
         })

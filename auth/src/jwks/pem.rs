@@ -1,8 +1,9 @@
 //! Public keys in PEM files (RFC 7468): by themselves, or in a certificate.
 
+use x509_parser::asn1_rs::Tag;
 use x509_parser::oid_registry::{
     OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY, OID_NIST_EC_P384, OID_PKCS1_RSAENCRYPTION,
-    OID_SIG_ED25519,
+    OID_PKCS1_RSASSAPSS, OID_SIG_ED25519,
 };
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -35,8 +36,8 @@ fn material(part: &Pem) -> Result<KeyMaterial, KeyError> {
             from_spki(certificate.public_key())
         }
         "RSA PUBLIC KEY" => rsa(&part.contents),
-        label if label.ends_with("PRIVATE KEY") => Err(KeyError::Purpose),
-        _ => Err(KeyError::Type),
+        label if label.ends_with("PRIVATE KEY") => Err(KeyError::Private),
+        _ => Err(KeyError::Unsupported("it is neither a public key nor a certificate")),
     }
 }
 
@@ -51,15 +52,27 @@ fn from_spki(info: &SubjectPublicKeyInfo<'_>) -> Result<KeyMaterial, KeyError> {
     } else if *kind == OID_KEY_TYPE_EC_PUBLIC_KEY {
         // Compressed points are rarely supported and not written by default.
         if bytes.first() != Some(&4) {
-            return Err(KeyError::Malformed("PUBLIC KEY"));
+            return Err(KeyError::Unsupported(
+                "its point is compressed; convert it with `openssl ec -pubin -conv_form \
+                 uncompressed -in FILE`",
+            ));
         }
-        match info.algorithm.parameters.as_ref().and_then(|curve| curve.as_oid().ok()) {
+        let name = info.algorithm.parameters.as_ref().filter(|it| it.tag() == Tag::Oid);
+        match name.and_then(|curve| curve.as_oid().ok()) {
             Some(curve) if curve == OID_EC_P256 => Ok(KeyMaterial::P256(bytes.to_vec())),
             Some(curve) if curve == OID_NIST_EC_P384 => Ok(KeyMaterial::P384(bytes.to_vec())),
-            _ => Err(KeyError::Curve),
+            Some(_) => Err(KeyError::Curve),
+            None => Err(KeyError::Unsupported(
+                "it has a curve's parameters instead of its name; convert it with `openssl ec \
+                 -pubin -param_enc named_curve -in FILE`",
+            )),
         }
+    } else if *kind == OID_PKCS1_RSASSAPSS {
+        Err(KeyError::Unsupported(
+            "it is restricted to RSA-PSS; use a plain RSA key, which verifies PS256 too, or a JWKS",
+        ))
     } else {
-        Err(KeyError::Type)
+        Err(KeyError::Unsupported("its type is not RSA, ECDSA or Ed25519"))
     }
 }
 

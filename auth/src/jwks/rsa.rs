@@ -54,7 +54,7 @@ fn validate(n: &[u8], e: &[u8]) -> Result<(), KeyError> {
         return Err(KeyError::Weak("the RSA modulus is shorter than 2048 bits"));
     }
     if bits > *MODULUS_BITS.end() {
-        return Err(KeyError::Malformed("n"));
+        return Err(KeyError::Unsupported("the RSA modulus is longer than 8192 bits"));
     }
     if last % 2 == 0 {
         return Err(KeyError::Weak("the RSA modulus is even"));

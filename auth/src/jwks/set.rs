@@ -99,6 +99,8 @@ impl KeySet {
         }
 
         check_size(json, bounds.bytes)?;
+        // RFC 8259 §8.1 lets a parser ignore a byte order mark, which tools on Windows write.
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         let Members { keys: members } = serde_json::from_slice(json)
             .map_err(|error| KeySetError::Json { line: error.line(), column: error.column() })?;
         if members.len() > bounds.keys {
@@ -172,6 +174,13 @@ impl KeySet {
     /// Whether a key has this name, of whatever algorithm.
     pub fn has_kid(&self, kid: &str) -> bool {
         self.keys.iter().any(|key| key.kid() == Some(kid))
+    }
+
+    /// Why the key that a token names was skipped, if it was.
+    pub(crate) fn skip_reason(&self, kid: Option<&str>) -> Option<KeyError> {
+        let may_be_any = kid.is_none() && self.keys.is_empty();
+        let skipped = self.skipped.iter().find(|key| may_be_any || key.kid.as_deref() == kid)?;
+        Some(skipped.reason)
     }
 
     /// Whether the set has this key under any name; its signatures are valid while it does.
@@ -258,7 +267,7 @@ fn check_size(text: &[u8], max: usize) -> Result<(), KeySetError> {
     if text.len() > max { Err(KeySetError::TooLarge { bytes: text.len(), max }) } else { Ok(()) }
 }
 
-fn reason_suffix(first: Option<&SkippedKey>) -> String {
+pub(super) fn reason_suffix(first: Option<&SkippedKey>) -> String {
     let text = |SkippedKey { kid, reason }: &SkippedKey| {
         format!("; first ignored key{}: {reason}", kid_suffix(kid.as_deref()))
     };

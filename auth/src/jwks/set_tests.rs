@@ -209,7 +209,7 @@ fn weak_keys_are_refused_by_name() {
     assert!(is_weak(rsa(&[0xc4; 256], &[3])));
     assert!(is_weak(rsa(&[&[0x7f][..], &modulus[1..]].concat(), &[3])), "2047 bits");
     assert!(is_weak(rsa(&[&[0; 2][..], &modulus[1..]].concat(), &[3])), "zeros are no length");
-    assert_eq!(reason(rsa(&[0xc5; 1025], &[3])), KeyError::Malformed("n"));
+    assert!(reason(rsa(&[0xc5; 1025], &[3])).to_string().contains("longer than 8192 bits"));
     assert_eq!(reason(rsa(&modulus, &[3; 5])), KeyError::Malformed("e"));
     assert!(is_weak(json!({"kty": "oct", "k": ""})));
     let (mut one, mut minus_one) = ([0_u8; 32], [0xff; 32]);
@@ -300,7 +300,7 @@ fn pem_keys_and_certificates_parse() {
             assert!(found.any(|key| key.verify(algorithm, b"message", &signature)), "{text}");
         }
         let private = KeySet::from_pem(pair.serialize_pem().as_bytes()).unwrap_err();
-        assert!(matches!(private, KeySetError::Unusable { reason: KeyError::Purpose, .. }));
+        assert!(matches!(private, KeySetError::Unusable { reason: KeyError::Private, .. }));
     }
     assert_eq!(
         KeySet::from_pem(b"nothing").unwrap_err(),

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::UnusableClaim;
+use crate::jwks::KeyError;
+use crate::{Algorithm, UnusableClaim};
 
 tollgate_core::declare_errors! {
     /// Why a token is invalid. Displays as a reason code for logs and metrics; [`Self::detail`] has
@@ -67,6 +68,10 @@ tollgate_core::declare_errors! {
         Revoked = 401 "revoked",
         /// The provider's JWKS has no key for the JWT's `kid` and `alg`.
         UnknownKey = 401 "unknown_key",
+        /// The JWT's key is for another algorithm, or its secret is too short for the JWT's `alg`.
+        KeyAlgorithm(Algorithm) = 401 "unknown_key",
+        /// The JWT's key is in the JWKS, but is too weak, unsupported or not for signatures.
+        UnusableKey(KeyError) = 401 "unknown_key",
         /// The JWT's signature does not match any key of the provider.
         Signature = 401 "signature",
         /// The JWT's `cnf` has a binding that Tollgate cannot verify, such as DPoP's `jkt`. See
@@ -110,6 +115,10 @@ impl JwtError {
             }
             Self::Kind(kind) => {
                 return format!("a claim marks the JWT as `{kind}`, which `types` lacks").into();
+            }
+            Self::KeyAlgorithm(algorithm) => return describe_key_algorithm(*algorithm).into(),
+            Self::UnusableKey(reason) => {
+                return format!("the JWT's key is in the JWKS, but is ignored: {reason}").into();
             }
             Self::NoClient => {
                 "the provider sets `clients`, but the token has no `client_id`, `azp`, `cid` or \
@@ -158,5 +167,19 @@ impl JwtError {
             }
         };
         text.into()
+    }
+}
+
+fn describe_key_algorithm(algorithm: Algorithm) -> String {
+    let name = algorithm.name();
+    match algorithm.secret_bytes_min() {
+        Some(bytes) => format!(
+            "the JWT's `alg` is {name}, and the provider has no secret of at least {bytes} bytes \
+             for that"
+        ),
+        None => format!(
+            "the JWT's `alg` is {name}, but its key has another type, curve or `alg` in the \
+             provider's keys"
+        ),
     }
 }

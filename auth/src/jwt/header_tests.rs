@@ -58,7 +58,7 @@ fn public_key_is_never_hmac_secret() {
         let mut header = jsonwebtoken::Header::new(jsonwebtoken::Algorithm::HS256);
         header.kid = Some("rsa".to_owned());
         let token = jsonwebtoken::encode(&header, &claims(), &key).unwrap();
-        assert_eq!(idp.verify(&token).unwrap_err(), JwtError::UnknownKey);
+        assert_eq!(idp.verify(&token).unwrap_err(), JwtError::KeyAlgorithm(Algorithm::Hs256));
     }
 }
 
@@ -69,7 +69,8 @@ fn algorithm_must_match_key_and_provider() {
     for (kid, name) in [("rsa", "PS256"), ("rsa", "RS512"), ("rsa", "ES256"), ("honest", "ES384")] {
         let header = json!({"alg": name, "kid": kid}).to_string();
         let outcome = idp.verify(&RSA.sign(&header, &claims().to_string()));
-        assert_eq!(outcome.unwrap_err(), JwtError::UnknownKey, "{kid} {name}");
+        let expected = JwtError::KeyAlgorithm(Algorithm::from_name(name).unwrap());
+        assert_eq!(outcome.unwrap_err(), expected, "{kid} {name}");
     }
     assert_eq!(idp.keys.refreshes(), 0, "the keys are there, whatever they are for");
 

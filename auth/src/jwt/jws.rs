@@ -89,7 +89,7 @@ impl<'a> Jws<'a> {
     }
 
     /// The key among `keys` that has signed it, for a tenant if there are any.
-    /// [`JwtError::Signature`] is final; with [`JwtError::UnknownKey`], other keys may still verify
+    /// [`JwtError::Signature`] is final; with another error, other keys may still verify
     /// it.
     pub(super) fn signer(&self, keys: &KeySet, tenant: Option<&str>) -> Result<Signer, JwtError> {
         let Header { algorithm, kid, .. } = &self.header;
@@ -106,7 +106,20 @@ impl<'a> Jws<'a> {
                 owner: owner.boxed(),
             }),
             None if is_known => Err(JwtError::Signature),
-            None => Err(JwtError::UnknownKey),
+            None => Err(self.explain_missing_key(keys)),
+        }
+    }
+
+    #[cold]
+    fn explain_missing_key(&self, keys: &KeySet) -> JwtError {
+        let algorithm = self.header.algorithm;
+        let has_key = |algorithm| !keys.find(self.kid(), algorithm).is_empty();
+        if let Some(reason) = keys.skip_reason(self.kid()) {
+            JwtError::UnusableKey(reason)
+        } else if !has_key(algorithm) && Algorithm::ALL.into_iter().any(has_key) {
+            JwtError::KeyAlgorithm(algorithm)
+        } else {
+            JwtError::UnknownKey
         }
     }
 }

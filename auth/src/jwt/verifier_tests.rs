@@ -49,6 +49,16 @@ fn debug_redacts_token_and_subject() {
 }
 
 #[test]
+fn ignored_key_is_named_as_the_cause() {
+    let idp = Idp::new(&[&EC]);
+    let mut for_encryption = ED.jwk();
+    for_encryption["use"] = "enc".into();
+    *idp.keys.newer.lock() = Some(Ok(key_set(&[EC.jwk(), for_encryption])));
+    let error = idp.verify(&ED.token(&claims())).unwrap_err();
+    assert!(error.detail().contains("`use` or `key_ops`"), "{}", error.detail());
+}
+
+#[test]
 fn unknown_key_triggers_refresh() {
     let idp = Idp::new(&[&EC]);
     let token = ED.token(&claims());

@@ -43,6 +43,8 @@ pub(super) struct BoundExpr {
     pub(super) variables: BTreeSet<String>,
     /// The expression's string literals and patterns.
     pub(super) texts: Vec<Box<str>>,
+    /// The functions of the strings extension that it calls.
+    pub(super) string_functions: BTreeSet<&'static str>,
     /// The members of the request's body that it names.
     pub(super) members: Vec<Member>,
     /// Whether it names any of those, or a cookie.
@@ -81,11 +83,22 @@ impl BoundExpr {
         let ParsedExpr { mut tree, source } = parsed;
         let mut binder = Binder::new(&source);
         binder.node(&mut tree)?;
-        let Binder { patterns, selection, variables, texts, members, .. } = binder;
+        let Binder { patterns, selection, variables, texts, string_functions, members, .. } =
+            binder;
         let mut inputs = Inputs::default();
         variables.iter().for_each(|variable| inputs.add(variable));
         let has_named = inputs.has_body || variables.contains(Table::Cookies.name());
-        Ok(Self { tree, patterns, selection, inputs, variables, texts, members, has_named })
+        Ok(Self {
+            tree,
+            patterns,
+            selection,
+            inputs,
+            variables,
+            texts,
+            string_functions,
+            members,
+            has_named,
+        })
     }
 
     pub(super) fn expression(&self) -> &IdedExpr {
@@ -106,6 +119,7 @@ pub(super) struct Binder<'s> {
     source: &'s SourceInfo,
     pub(super) patterns: Vec<Opaque<Regex>>,
     pub(super) texts: Vec<Box<str>>,
+    pub(super) string_functions: BTreeSet<&'static str>,
     pub(super) members: Vec<Member>,
     selection: [Selection; Table::COUNT],
     variables: BTreeSet<String>,
@@ -118,8 +132,18 @@ pub(super) struct Binder<'s> {
 impl<'s> Binder<'s> {
     fn new(source: &'s SourceInfo) -> Self {
         let selection = [const { Selection::Named(Vec::new()) }; Table::COUNT];
-        let (patterns, texts, members, loops, variables) = Default::default();
-        Self { source, patterns, texts, members, selection, variables, loops, nodes: 0, depth: 0 }
+        Self {
+            source,
+            patterns: Vec::new(),
+            texts: Vec::new(),
+            string_functions: BTreeSet::new(),
+            members: Vec::new(),
+            selection,
+            variables: BTreeSet::new(),
+            loops: Vec::new(),
+            nodes: 0,
+            depth: 0,
+        }
     }
 
     pub(super) fn error(&self, id: u64, error: ErrorKind) -> PolicyError {

@@ -6,9 +6,10 @@ use cel::common::types::CelBool;
 use tollgate_core::re2;
 
 use super::binding::{Binder, call, meter};
-use super::cel_env::{ADD, CONTAINS_IP, MATCHES, Opaque};
+use super::cel_env::{ADD, CONTAINS_IP, MATCHES, Opaque, STRING};
 use super::error::{ErrorKind, PolicyError, excerpt};
 use super::named::has_wildcard;
+use super::strings::{self, QUOTE, Signature};
 use super::variables::Table;
 use crate::trusted_proxy::parse_network;
 
@@ -50,6 +51,9 @@ const PATTERN_BYTES_MAX: usize = 512 << 10;
 impl Binder<'_> {
     /// A call of an operator or function.
     pub(super) fn call(&mut self, id: u64, mut expr: CallExpr) -> Result<Expr, PolicyError> {
+        if let Some(signature) = string_function(&mut expr) {
+            return self.string_call(id, signature, expr);
+        }
         let name = expr.func_name.as_str();
         let is_supported = match expr.target {
             Some(_) => METHODS.contains(&name),
@@ -126,6 +130,29 @@ impl Binder<'_> {
         Ok(call(ADD, args))
     }
 
+    /// A call of the strings extension, which pays before it runs.
+    fn string_call(
+        &mut self,
+        id: u64,
+        Signature { name, takes }: Signature,
+        expr: CallExpr,
+    ) -> Result<Expr, PolicyError> {
+        if !takes.contains(&expr.args.len()) {
+            return Err(
+                self.error(id, ErrorKind::Arguments { name, takes, found: expr.args.len() })
+            );
+        }
+        self.string_functions.insert(name);
+        let literal =
+            IdedExpr { id, expr: Expr::Literal(LiteralValue::String(name.to_owned().into())) };
+        let mut args = vec![meter(), literal];
+        for mut operand in expr.target.map(|target| *target).into_iter().chain(expr.args) {
+            self.node(&mut operand)?;
+            args.push(operand);
+        }
+        Ok(call(STRING, args))
+    }
+
     /// `text.matches('pattern')` or `matches(text, 'pattern')`: the pattern is compiled here, once.
     fn matches(&mut self, id: u64, expr: CallExpr) -> Result<Expr, PolicyError> {
         let mut args: Vec<_> = expr.target.map(|target| *target).into_iter().collect();
@@ -182,6 +209,17 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
+
+/// The function of the strings extension that is called, if any. The parser takes the namespace of
+/// `strings.quote` for a target, which this removes.
+fn string_function(expr: &mut CallExpr) -> Option<Signature> {
+    let target = expr.target.as_ref()?;
+    if expr.func_name == "quote" && matches!(&target.expr, Expr::Ident(name) if name == "strings") {
+        expr.target = None;
+        return Some(Signature { name: QUOTE, takes: 1..=1 });
+    }
+    strings::METHODS.into_iter().find(|it| it.name == expr.func_name)
 }
 
 /// Whether the node is a variable that a macro introduced.

@@ -14,6 +14,7 @@ use regex::Regex;
 
 use super::Policy;
 use super::networks::{contains_ip, ip, is_ip, network};
+use super::strings;
 
 /// `@over(@meter, list, steps)` is the list, once a loop over it is paid for.
 pub(super) const OVER: &str = "@over";
@@ -25,13 +26,17 @@ pub(super) const MATCHES: &str = "@matches";
 /// `@containsIP(network, address)`.
 pub(super) const CONTAINS_IP: &str = "@containsIP";
 
+/// `@string(@meter, name, target, arguments…)` calls a function of the strings extension.
+pub(super) const STRING: &str = "@string";
+
 /// Bytes of text that are one step.
 pub(super) const STEP_BYTES: usize = 64;
 
 /// The environment shared by all policies.
 pub(super) static CEL_ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let mut env = Env::stdlib().with_optional_support(false);
-    let declared = [
+    let mut declared = vec![
+        env.add_extension(cel::extensions::strings),
         env.add_overload(OVER, OVER, vec![DYN_TYPE, DYN_TYPE, INT_TYPE], over),
         env.add_overload(ADD, ADD, vec![DYN_TYPE, DYN_TYPE, DYN_TYPE], add),
         env.add_overload(MATCHES, MATCHES, vec![STRING_TYPE, DYN_TYPE], matches),
@@ -40,6 +45,15 @@ pub(super) static CEL_ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
         env.add_overload("ip", "ip", vec![STRING_TYPE], ip),
         env.add_overload("network", "network", vec![STRING_TYPE, INT_TYPE, INT_TYPE], network),
     ];
+    for operands in 1..=strings::OPERANDS.len() {
+        let types = (0..2 + operands).map(|_| DYN_TYPE).collect();
+        declared.push(env.add_overload(
+            STRING,
+            &format!("{STRING}{operands}"),
+            types,
+            strings::call,
+        ));
+    }
     // Fails only for a name that is there twice, which every test of a policy would show.
     assert!(declared.iter().all(Result::is_ok));
     Arc::new(env)
@@ -142,7 +156,7 @@ pub(super) fn exactly<'b, 'v, const N: usize>(
 }
 
 /// Steps for a copy of a value.
-fn copy_cost(value: &CowVal<'_, '_>) -> usize {
+pub(super) fn copy_cost(value: &CowVal<'_, '_>) -> usize {
     match value.downcast_ref::<CelString<'_>>() {
         Some(text) => text.inner().len() / STEP_BYTES + 1,
         None => {
@@ -152,7 +166,7 @@ fn copy_cost(value: &CowVal<'_, '_>) -> usize {
     }
 }
 
-fn spend(meter: &CowVal<'_, '_>, steps: usize) -> Result<(), ExecutionError> {
+pub(super) fn spend(meter: &CowVal<'_, '_>, steps: usize) -> Result<(), ExecutionError> {
     let meter = meter.downcast_ref::<Opaque<Meter>>();
     meter.and_then(|Opaque(meter)| meter.spend(steps)).ok_or_else(|| {
         ExecutionError::function_error("policy", "the evaluation takes too many steps")

@@ -1,12 +1,14 @@
 //! Policy compile errors, with position and hint.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use cel::common::ast::SourceInfo;
 
 use super::binding::{DEPTH_MAX, LOOPS_MAX, NODES_MAX, POINTER_STEPS_MAX};
 use super::calls::{FUNCTIONS, MACROS, METHODS};
 use super::parsing::SOURCE_BYTES_MAX;
+use super::strings;
 use super::variables::{RESPONSE_ROOTS, ROOTS};
 
 /// Why an expression does not compile.
@@ -88,10 +90,12 @@ pub(super) enum ErrorKind {
     #[error(
         "unknown function `{0}`, or wrong form of call; methods, called as `x.f()`: {methods}; \
          functions, called as `f(x)`: {functions}",
-        methods = list(&[MACROS, METHODS].concat()),
-        functions = list(FUNCTIONS)
+        methods = list(&[MACROS, METHODS, &strings::METHODS.map(|it| it.name)].concat()),
+        functions = list(&[FUNCTIONS, &[strings::QUOTE]].concat())
     )]
     Function(String),
+    #[error("`{name}` takes {counts}, found {found}", counts = arguments(takes))]
+    Arguments { name: &'static str, takes: RangeInclusive<usize>, found: usize },
     #[error("the CEL macro `map` is not supported; use `exists`, `all` or `filter`")]
     Map,
     #[error("CEL message literals such as `Type{{field: 1}}` are not supported")]
@@ -139,6 +143,14 @@ const EXCERPT_CHARS_MAX: usize = 200;
 /// The first line of a library's error message.
 pub(super) fn excerpt(text: &str) -> String {
     text.lines().next().unwrap_or_default().chars().take(EXCERPT_CHARS_MAX).collect()
+}
+
+fn arguments(counts: &RangeInclusive<usize>) -> String {
+    match (*counts.start(), *counts.end()) {
+        (0, 0) => "no arguments".to_owned(),
+        (1, 1) => "1 argument".to_owned(),
+        (fewest, most) => format!("{fewest} or {most} arguments"),
+    }
 }
 
 fn roots() -> String {

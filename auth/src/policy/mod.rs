@@ -22,6 +22,7 @@ mod parsing;
 mod policy_tests;
 mod response;
 mod samples;
+mod strings;
 mod terms;
 mod values;
 mod variables;

@@ -68,11 +68,16 @@ impl Terms {
         let mut terms = Self::default();
         for Policy { bound, source, .. } in policies {
             let texts = || bound.texts.iter();
+            let calls = |function: &str| bound.string_functions.contains(function);
             if bound.variables.contains("request.method") {
                 terms.reads_method = true;
                 terms.overlooks_head |= !texts().any(|text| text.contains("HEAD"));
-                let words = texts().flat_map(|text| text.split(|c: char| !c.is_ascii_uppercase()));
-                terms.methods.extend(words.filter(|word| word.len() > 2).map(Box::from));
+                let is_letter = |c: char| {
+                    c.is_ascii_uppercase() || c.is_ascii_lowercase() && calls("lowerAscii")
+                };
+                let words = texts().flat_map(|text| text.split(|c: char| !is_letter(c)));
+                let words = words.filter(|word| word.len() > 2);
+                terms.methods.extend(words.map(|word| word.to_ascii_uppercase().into()));
             }
             let headers = bound.selection(Table::Headers).names();
             terms.reads_mcp_header |= headers.iter().any(|name| name.starts_with("mcp-"));
@@ -81,10 +86,12 @@ impl Terms {
             terms.values.extend(texts().filter(|_| !parameters.is_empty()).cloned());
             terms.parameters.extend_from_slice(parameters);
             if bound.variables.contains("request.path") {
-                // Beside paths, a literal without punctuation is a role or a method.
+                // Beside paths, a literal without punctuation is a role or a method, unless the
+                // expression cuts the path into pieces.
                 let is_path = |text: &str| text.contains(['/', '.']);
                 let has_paths = texts().any(|text| is_path(text));
-                for text in texts().filter(|text| is_path(text) || !has_paths) {
+                let cuts_path = ["split", "substring", "replace"].into_iter().any(calls);
+                for text in texts().filter(|text| is_path(text) || !has_paths || cuts_path) {
                     terms.add_fragments(text);
                 }
             }

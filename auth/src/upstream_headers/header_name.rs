@@ -20,8 +20,8 @@ const FRAMING: [&str; 10] = [
     "expect",
 ];
 
-/// Prefixes of proxy-internal headers.
-const PROXY_PREFIXES: [&str; 2] = ["x-envoy-", "x-forwarded-"];
+/// Envoy compares this prefix without a final hyphen.
+const ENVOY_PREFIX: &str = "x-envoy";
 
 /// Headers that carry client credentials.
 const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"];
@@ -72,6 +72,17 @@ pub enum HeaderError {
     TooMany(usize),
 }
 
+/// Whether Envoy ignores what ext_proc does to a header of this name, as its default
+/// `mutation_rules` say.
+pub fn is_envoy_header(name: &str) -> bool {
+    has_prefix(name, ENVOY_PREFIX)
+}
+
+/// Whether every proxy lets Tollgate remove a header of this name from a request.
+pub fn is_removable_header(name: &str) -> bool {
+    !is_envoy_header(name) && !is_one_of(&FRAMING, name)
+}
+
 /// A header's name in lower case.
 pub(super) fn parse_name(text: &str) -> Result<Box<str>, HeaderError> {
     if !is_name(text) {
@@ -109,7 +120,7 @@ fn is_one_of(names: &[&str], name: &str) -> bool {
 /// The name of a header that may be set.
 pub(super) fn parse_settable(text: &str, may_authorize: bool) -> Result<Box<str>, HeaderError> {
     let name = parse_name(text)?;
-    let is_proxy_owned = PROXY_PREFIXES.iter().any(|own| has_prefix(&name, own));
+    let is_proxy_owned = is_envoy_header(&name) || has_prefix(&name, "x-forwarded-");
     if is_proxy_owned || is_one_of(&["forwarded", "via"], &name) {
         return Err(HeaderError::Proxy(text.to_owned()));
     }

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use smallvec::SmallVec;
 use tollgate_core::name_set::NameSet;
 
-pub use self::header_name::HeaderError;
+pub use self::header_name::{HeaderError, is_envoy_header, is_removable_header};
 pub use self::injection::{HeaderSource, Injection};
 pub use self::reserved::ReservedHeaders;
 use self::reserved::{folded, spellings};

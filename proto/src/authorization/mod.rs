@@ -26,4 +26,4 @@ pub use envoy_types::pb::google::rpc::Status;
 pub use self::encoded_check::EncodedCheck;
 pub use self::request::{BodyView, CheckRequestView, REASONS};
 pub(crate) use self::response::header_option;
-pub use self::response::{CheckResponseView, HttpResponseView, TextPair};
+pub use self::response::{CheckResponseView, HttpResponseView, TextPair, is_appended};

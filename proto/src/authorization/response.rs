@@ -34,7 +34,7 @@ pub enum HttpResponseView<'a> {
         headers_to_remove: Vec<&'a str>,
         /// Query parameters to remove.
         query_parameters_to_remove: Vec<&'a str>,
-        /// Response headers to overwrite.
+        /// Response headers to overwrite, or to [append](is_appended).
         response_headers: Vec<TextPair<'a>>,
     },
     /// Envoy responds itself.
@@ -67,7 +67,8 @@ impl CheckResponseView<'_> {
                 response_headers,
             } => {
                 let added = response_headers.iter();
-                let added = added.map(|(name, value)| header_option(name, value, is_list(name)));
+                let added =
+                    added.map(|(name, value)| header_option(name, value, is_appended(name)));
                 let ok = message!(OkHttpResponse {
                     headers: options(headers),
                     headers_to_remove: owned(headers_to_remove),
@@ -112,7 +113,7 @@ impl CheckResponseView<'_> {
                 response.message(3, |ok| {
                     encode_headers(ok, 2, headers, |_| false);
                     headers_to_remove.iter().for_each(|name| ok.present_string(5, name));
-                    encode_headers(ok, 6, response_headers, is_list);
+                    encode_headers(ok, 6, response_headers, is_appended);
                     query_parameters_to_remove.iter().for_each(|name| ok.present_string(8, name));
                 });
             }
@@ -140,6 +141,11 @@ impl CheckResponseView<'_> {
             }
         });
     }
+}
+
+/// Whether a response header of this name joins the upstream's, instead of replacing them.
+pub fn is_appended(name: &str) -> bool {
+    is_list(name) || name == "set-cookie"
 }
 
 /// A header that is appended to the existing one or overwrites it; Envoy reads one of the two

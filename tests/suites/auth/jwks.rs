@@ -96,3 +96,18 @@ routes: [{{id: all, auth: corp}}]"
     })
     .await
 }
+
+#[tokio::test]
+async fn fetched_keys_that_fit_no_algorithm_are_reported() -> anyhow::Result<()> {
+    let server = KeyServer::start(&Issuer::new("k1")?.keys()?).await?;
+    let sections = format!(
+        "providers: {{corp: {{jwt: {{issuer: '{ISSUER}', audiences: [{AUDIENCE}], algorithms: [ES384],
+  keys: {{url: '{}', insecure_http: true, private_networks: true}}}}}}}}
+routes: [{{id: all, auth: corp}}]",
+        server.url()
+    );
+    let node = Tollgate::builder().sections(&sections).start().await?;
+    let events = node.wait_events("auth_keys_mismatched", 1).await?;
+    ensure!(format!("{events:?}").contains("`algorithms` has ES384"), "{events:?}");
+    Ok(())
+}

@@ -32,6 +32,7 @@ mod proxy_configs;
 mod proxy_tokens;
 mod recipes;
 mod route_limits;
+mod service_cookies;
 pub(crate) mod session_service;
 mod spellings;
 pub(crate) mod stream_fixture;

@@ -88,6 +88,10 @@ fn answer(session: Option<&str>, path: Option<&str>, state: &State) -> (String, 
         _ if path.is_some_and(|path| path.contains("/admin")) => ("403 Forbidden", "admins only"),
         Some("ann") if !state.is_logged_out => ("200 OK", r#"{"id": "ann", "plan": "pro"}"#),
         Some("bob") => ("204 No Content\r\nx-user: bob\r\nset-cookie: sid=renewed", ""),
+        Some(session) if session.starts_with("aging") => {
+            let cookies = format!("set-cookie: sid=new-{session}\r\nset-cookie: part=2; Path=/");
+            return (format!("204 No Content\r\nx-user: {session}\r\n{cookies}"), String::new());
+        }
         Some("changing") => {
             let body = json!({"id": "eve", "call": number}).to_string();
             return ("200 OK\r\ncache-control: no-store".to_owned(), body);

@@ -27,7 +27,7 @@ pub use self::telemetry::log_skipped_key;
 use super::jwk::KID_BYTES_MAX;
 use super::{Discovery, Fetch, FetchError, KeySet, KeySetBounds, KeyStore};
 use crate::reasons;
-use crate::{Issuer, Unavailable};
+use crate::{Algorithm, Issuer, Unavailable};
 
 /// Fetch settings of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub struct Settings {
     pub provider: Arc<str>,
     /// The key set's location.
     pub source: JwksLocation,
+    /// The provider's algorithms, to report a set that fits none.
+    pub algorithms: Vec<Algorithm>,
     /// Refresh interval, unless the response is fresh for less; 10 s to 24 h.
     pub refresh: Duration,
     /// Minimum time between fetches; 1 s to [`Self::refresh`].
@@ -56,6 +58,7 @@ impl Settings {
         Self {
             provider,
             source,
+            algorithms: Algorithm::ALL.to_vec(),
             refresh: Duration::from_secs(5 * 60),
             min_refetch: Duration::from_secs(10),
             stale_if_error: Duration::from_secs(24 * 60 * 60),

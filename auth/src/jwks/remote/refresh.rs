@@ -116,7 +116,7 @@ impl RefreshTask {
             (_, None) => return Err(FetchError::Status(304).into()),
             (_, Some(body)) => {
                 let keys = KeySet::parse_within(&body, KeyOrigin::Fetched, self.settings.bounds)?;
-                telemetry::record_change(&self.settings.provider, &keys, &mut self.logged);
+                telemetry::record_change(&self.settings, &keys, &mut self.logged);
                 Arc::new(keys)
             }
         };

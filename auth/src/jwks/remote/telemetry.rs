@@ -8,6 +8,7 @@ use metrics::{Counter, counter, gauge};
 
 use super::super::fetch::RefreshError;
 use super::super::{KeyError, KeySet, SkippedKey};
+use super::Settings;
 use crate::events::{self, log};
 
 const FETCHES: &str = "tollgate_auth_keys_fetches_total";
@@ -30,7 +31,7 @@ pub(super) fn miss_counter(provider: &Arc<str>) -> Counter {
 
 /// Records a changed key set.
 pub(super) fn record_change(
-    provider: &Arc<str>,
+    Settings { provider, algorithms, .. }: &Settings,
     keys: &KeySet,
     LoggedKeys(logged): &mut LoggedKeys,
 ) {
@@ -40,6 +41,12 @@ pub(super) fn record_change(
         log!(
             events::AUTH_KEYS_WITHDRAWN, %provider, left_out,
             "the JWKS has no usable key; all JWTs of this provider are rejected"
+        );
+    }
+    if let Some(reason) = keys.mismatch(algorithms) {
+        log!(
+            events::AUTH_KEYS_MISMATCHED, %provider, %reason,
+            "no key of the JWKS fits `algorithms`; all JWTs of this provider are rejected"
         );
     }
     gauge!(USABLE, "provider" => Arc::clone(provider)).set(usable as f64);

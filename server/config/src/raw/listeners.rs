@@ -205,8 +205,8 @@ pub(crate) struct RawTls {
     /// See `docs/concepts/identity.md#revoke-certificates`.
     ///
     /// Tollgate reads the file every second, and never resumes TLS sessions. Revoking an
-    /// intermediate CA revokes all its certificates. A CA without a CRL in the file is accepted,
-    /// and an overdue CRL stays in force.
+    /// intermediate CA revokes all that its key has signed, unless that key has another valid
+    /// certificate. A CA without a CRL in the file is accepted, and an overdue CRL stays in force.
     ///
     /// A node does not start if the file is invalid or too large, has a delta CRL, or has a CRL
     /// whose signer is not in `client_ca`. A running node then keeps the previous files.

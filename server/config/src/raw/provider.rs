@@ -142,7 +142,9 @@ pub(crate) struct RawJwt {
     /// Accepted signature algorithms: `RS256`, `RS384`, `RS512`, `PS256`, `PS384`, `PS512`,
     /// `ES256`, `ES384`, `EdDSA`, `HS256`, `HS384` or `HS512`. Default: `[RS256, ES256]`.
     ///
-    /// The `HS` algorithms cannot be mixed with others or used with fetched keys.
+    /// The `HS` algorithms cannot be mixed with others or used with fetched keys. At least one
+    /// algorithm must fit a key. A secret needs 32 bytes for `HS256`, 48 for `HS384` and 64 for
+    /// `HS512`.
     #[serde(default = "algorithms")]
     pub(crate) algorithms: Vec<String>,
     /// Locations of the JWT in a request. Each entry has one of `header`, `cookie` and `query`.
@@ -262,6 +264,9 @@ pub(super) fn bearer() -> Vec<RawCredentialSource> {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RawCredentialSource {
     /// Name of a header. Default: none.
+    ///
+    /// A header that belongs to the proxy, such as `host` or one that starts with `x-envoy`, needs
+    /// `forward: true`, because the proxy may not let Tollgate remove it.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) header: String,
     /// Authentication scheme that precedes the credential in `header`, such as `Bearer`. Default:

@@ -13,13 +13,36 @@ use crate::{SCHEMA, ratelimit};
 /// so that `decision_token` and future keys are covered.
 const SECRET_WORDS: [&str; 5] = ["secret", "token", "pepper", "password", "credential"];
 
-/// Further keys below which any value may be a secret. A descriptor's `value` may be an API key,
-/// and a webhook's URL a capability.
-const SECRET_KEYS: [&str; 9] =
-    ["webhooks", "inline", "key", "body", "default", "revoked", "value", "metadata", "tags"];
+/// Further keys below which any value may be a secret. A descriptor's `value` may be an API key.
+const SECRET_KEYS: [&str; 8] =
+    ["inline", "key", "body", "default", "revoked", "value", "metadata", "tags"];
 
-/// Mappings from names, which are shown, to values that may be secrets.
-const HEADER_MAPS: [&str; 5] = ["set", "add", "headers", "cookies", "query"];
+/// Mappings from names, which are shown, to values that may be secrets. A webhook's URL may be a
+/// capability.
+const HEADER_MAPS: [&str; 7] =
+    ["set", "add", "headers", "identity_headers", "cookies", "query", "webhooks"];
+
+/// Keys that hold no secret, although their name or their section suggests it.
+const PUBLIC_KEYS: [&str; 7] = [
+    "events",
+    "invalid_token_rate",
+    "issued_before",
+    "issuer",
+    "timeout",
+    "token_binding",
+    "tokens_file",
+];
+
+/// The same for keys that do hold secrets elsewhere, each with the key above it.
+const PUBLIC_PAIRS: [(&str, &str); 4] = [
+    ("cors", "headers"),
+    ("from", "query"),
+    ("ratelimit", "response_headers"),
+    ("reserve", "default"),
+];
+
+/// Mappings from names that the user chooses to other names and numbers.
+const PLAIN_MAPS: [&str; 3] = ["rename", "response_status", "values"];
 
 /// Mappings in whose place people write a secret by mistake.
 const SECRET_SECTIONS: [&str; 13] = [
@@ -40,7 +63,7 @@ const SECRET_SECTIONS: [&str; 13] = [
 
 /// Mappings whose keys the user chooses.
 const NAMED_MAPS: [&str; 7] =
-    ["limits", "members", "providers", "requirements", "rollouts", "tiers", "upstreams"];
+    ["limits", "members", "providers", "requirements", "retired_prefixes", "rollouts", "upstreams"];
 
 /// A run of this many letters and digits is more likely generated than a name.
 const RANDOM_CHARS_MIN: usize = 16;
@@ -52,8 +75,12 @@ pub(super) enum Scope {
     Public,
     /// The same, in a descriptor, whose `key` is no secret.
     Descriptor,
-    /// The same, where any key is valid.
+    /// The same, where any key is valid and names a section.
     Names,
+    /// The same, where any key is valid and names a tier.
+    Tiers,
+    /// The same, where any key is valid and has a plain value.
+    Plain,
     /// Keys, but not a value that stands in place of the mapping.
     Section,
     /// Keys, but no value at any depth.
@@ -65,11 +92,17 @@ pub(super) enum Scope {
 }
 
 impl Scope {
+    /// The scope of the elements of a list that stands here. A route's `limits` is a list of
+    /// settings, while the top-level one maps names to them.
+    pub(super) fn of_elements(self) -> Self {
+        if self == Self::Names { Self::Public } else { self }
+    }
+
     /// Whether a value here may be shown.
     pub(super) fn shows(self, value: &str) -> bool {
         match self {
             _ if is_suspect(value) => false,
-            Self::Public | Self::Descriptor | Self::Names => true,
+            Self::Public | Self::Descriptor | Self::Names | Self::Tiers | Self::Plain => true,
             Self::Section | Self::Headers | Self::Secret => is_harmless(value),
             Self::Unknown => is_harmless(value) || value.parse::<u16>().is_ok(),
         }
@@ -96,19 +129,26 @@ impl KnownKeys {
         self.contains(key) || (is_open && !is_suspect_key(key))
     }
 
-    /// The scope of the value of `key`, in a mapping in `scope`.
-    pub(super) fn scope_below(&self, scope: Scope, key: &str) -> Scope {
+    /// The scope of the value of `key`, in a mapping in `scope` that stands below the key `parent`.
+    pub(super) fn scope_below(&self, scope: Scope, parent: &str, key: &str) -> Scope {
         match scope {
+            Scope::Secret if PUBLIC_KEYS.contains(&key) => Scope::Public,
             Scope::Headers | Scope::Secret => Scope::Secret,
             Scope::Unknown => Scope::Unknown,
             _ if key == "<<" => scope,
             Scope::Names => Scope::Section,
+            Scope::Tiers => Scope::Plain,
+            Scope::Plain if !self.contains(key) => Scope::Public,
             Scope::Descriptor if key == "key" => Scope::Public,
             _ if !self.contains(key) => Scope::Unknown,
-            _ if key == "token_binding" => Scope::Public,
+            _ if PUBLIC_KEYS.contains(&key) || PUBLIC_PAIRS.contains(&(parent, key)) => {
+                Scope::Public
+            }
+            _ if PLAIN_MAPS.contains(&key) || (parent, key) == ("claims", "limits") => Scope::Plain,
+            _ if key == "tiers" => Scope::Tiers,
             _ if SECRET_WORDS.iter().any(|word| key.contains(word)) => Scope::Secret,
             _ if SECRET_KEYS.contains(&key) => Scope::Secret,
-            _ if HEADER_MAPS.contains(&key) || key == "identity_headers" => Scope::Headers,
+            _ if HEADER_MAPS.contains(&key) => Scope::Headers,
             _ if SECRET_SECTIONS.contains(&key) => Scope::Section,
             _ if NAMED_MAPS.contains(&key) => Scope::Names,
             _ if key == "descriptors" => Scope::Descriptor,
@@ -151,7 +191,7 @@ pub(super) fn is_suspect_key(key: &str) -> bool {
     is_suspect(key) || key.trim_start_matches(':').contains([':', '='])
 }
 
-/// Whether text is a boolean, a short number with a unit, or one variable.
+/// Whether text is a boolean, a short number with a unit, one variable, or a field of an identity.
 pub(super) fn is_harmless(text: &str) -> bool {
     const UNITS: [&str; 17] = [
         "ms", "s", "m", "h", "d", "/s", "/m", "/h", "/d", "/min", "/day", "/month", "r/s", "KB",
@@ -164,5 +204,7 @@ pub(super) fn is_harmless(text: &str) -> bool {
         |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "_./-".contains(c));
     let name = ["${env:", "${file:", "${"].iter().find_map(|open| text.strip_prefix(open));
     let is_variable = name.and_then(|name| name.strip_suffix('}')).is_some_and(is_name);
-    matches!(text, "" | "true" | "false" | "null" | "off") || is_quantity || is_variable
+    let field = ["identity.", "claims."].iter().find_map(|root| text.strip_prefix(root));
+    let is_field = field.is_some_and(is_name);
+    matches!(text, "" | "true" | "false" | "null" | "off") || is_quantity || is_variable || is_field
 }

@@ -50,6 +50,10 @@ struct Scalar {
 struct Frame {
     scope: Scope,
     is_mapping: bool,
+    /// The nearest key above the collection.
+    parent: String,
+    /// The key that was read last; in a list, `parent`.
+    key: String,
     /// The scope of the next value, once its key has been read.
     value: Option<Scope>,
 }
@@ -168,11 +172,11 @@ impl RedactedFile {
                     }));
                 }
                 Event::Alias(_) => self.classify(self.extent(span, ""), true),
-                _ => frames.push(Frame {
-                    scope: if is_key { Scope::Unknown } else { scope },
-                    is_mapping: matches!(event, Event::MappingStart(..)),
-                    value: None,
-                }),
+                _ => {
+                    let scope = if is_key { Scope::Unknown } else { scope };
+                    let is_mapping = matches!(event, Event::MappingStart(..));
+                    frames.push(Frame::new(scope, is_mapping, frames.last()));
+                }
             }
         }
         Some(())
@@ -234,12 +238,21 @@ impl RedactedFile {
 }
 
 impl Frame {
+    fn new(scope: Scope, is_mapping: bool, outer: Option<&Self>) -> Self {
+        let parent = outer.map(|outer| outer.key.clone()).unwrap_or_default();
+        let scope = if is_mapping { scope } else { scope.of_elements() };
+        Self { scope, is_mapping, key: parent.clone(), parent, value: None }
+    }
+
     /// Moves past a node with this text. Returns its scope, and whether it is a key.
     fn advance(&mut self, text: &str, keys: &KnownKeys) -> (Scope, bool) {
         if let Some(scope) = self.value.take() {
             return (scope, false);
         }
-        self.value = self.is_mapping.then(|| keys.scope_below(self.scope, text));
+        if self.is_mapping {
+            self.value = Some(keys.scope_below(self.scope, &self.parent, text));
+            self.key = excerpt(text);
+        }
         (self.scope, self.is_mapping)
     }
 }

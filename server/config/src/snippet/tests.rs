@@ -69,7 +69,10 @@ fn position_may_be_the_end() {
     assert_eq!(found, [("routes: [", 9..9), ("", 0..0)]);
 }
 
-const WITH_SECRETS: [&str; 35] = [
+const WITH_SECRETS: [&str; 38] = [
+    "routes: [{limits: [{name: a, secrt: hunter2}]}]",
+    "webhooks: {a: {url: 'ftp://a/hunter2', secret: hunter2, timeout: x}}",
+    "upstreams: {a: {health_check: {headers: ['x-key: hunter2']}}}",
     "cluster: {secret: hunter2, groups: x}",
     "cluster: {secert: hunter2}",
     "cluster: {secret:hunter2}",
@@ -109,7 +112,12 @@ const WITH_SECRETS: [&str; 35] = [
 
 #[test]
 fn no_line_shows_a_secret() {
-    for text in WITH_SECRETS.into_iter().chain(["cluster: {secret: a,hunter2}"]) {
+    let others = [
+        "cluster: {secret: a,hunter2}",
+        "tiers: {pro: {secret: hunter2}}",
+        "routes: [{identity_headers: {x-key: hunter2}}]",
+    ];
+    for text in WITH_SECRETS.into_iter().chain(others) {
         for text in [text.to_owned(), format!("{text}\n]'"), format!("\0{text}")] {
             let shown = format!("{:?}", lines(&text, 1));
             assert!(!shown.contains("hunter2"), "{shown}");
@@ -137,6 +145,26 @@ fn loaders_return_no_secret() {
     let config = Config::parse("a.yaml", "ratelimit_files: [t.yaml]", dir.path()).unwrap();
     let shown = format!("{:?}", config.read_files().unwrap_err());
     assert!(!shown.contains("hunter2"), "{shown}");
+}
+
+#[test]
+fn settings_that_hold_no_secret_are_shown() {
+    for text in [
+        "routes: [{limits: [{name: logins, reserve: 0, cost: usage.total, values: {a: ip}}]}]",
+        "route_defaults: {limits: [{name: a, reserve: {default: 100000}}]}",
+        "tiers: {pro: {tokens: 1000000, calls: {rate: 10000/week}}}",
+        "routes: [{cors: {headers: [x-a]}, request_headers: {rename: {x-a: x-b}}}]",
+        "routes: [{identity_headers: {x-org: identity.usr}, response_status: {404: none}}]",
+        "providers: {a: {jwt: {from: [{query: jwt}], claims: {limits: {plan: [rate]}}}}}",
+        "providers: {a: {http: {invalid_token_rate: often}}}",
+        "ratelimit: {response_headers: draft}",
+        "listeners: {admin: {tokens_file: tokens.json}}",
+        "webhooks: {billing: {events: [quota], timeout: soon}}",
+        "authorization: {revoked: [{issuer: corp, issued_before: 1800000000}]}",
+        "retired_prefixes: {corp: {user: corp-}}",
+    ] {
+        assert_eq!(lines(text, 1)[0].text, text);
+    }
 }
 
 #[test]

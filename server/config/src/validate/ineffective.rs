@@ -4,7 +4,7 @@ use tollgate_core::name_set::NameSet;
 use tollgate_edge::{Action, HeaderEdits, Route};
 
 use super::{Field, Inputs};
-use crate::raw::{RawCertificateSource, RawConfig, RawHeaderEdits, RawRoute};
+use crate::raw::{RawConfig, RawHeaderEdits, RawRoute};
 use crate::report::excerpt;
 use crate::suggest::did_you_mean;
 
@@ -16,7 +16,6 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     warn_of_unknown_tiers(root, raw);
     warn_of_empty_audiences(root, raw);
     warn_of_misprinted_type(root, raw);
-    warn_of_missing_certificate_header(root, raw);
     super::loops::warn_of_endpoints(root, raw);
     warn_of_decision_timeout(root, raw);
     super::sticky_cookie::warn_of_shared_names(root, raw);
@@ -31,6 +30,10 @@ pub(super) fn warn_of_ineffective(root: &Field<'_>, raw: &RawConfig, inputs: &In
     let has_only_edge = (are_others_off || has_edge && !is_set("grpc") && !is_set("http"))
         && raw.cluster.members.is_empty()
         && raw.agent.nodes.is_empty();
+    super::certificate_sources::warn_of_missing(root, raw, has_only_edge);
+    if !has_only_edge {
+        super::unremovable_headers::warn_of_edits(root, raw);
+    }
     if !has_edge && !raw.routes.iter().any(RawRoute::has_action) {
         warn_of_response_headers(root, raw);
     }
@@ -227,25 +230,6 @@ fn warn_of_path(field: &Field<'_>, path: &str) {
             "the regular expression must match the whole path, not only its start",
             "append `.*` to match a prefix, or `$` if you mean the whole path",
         );
-    }
-}
-
-fn warn_of_missing_certificate_header(root: &Field<'_>, raw: &RawConfig) {
-    let listeners = [&raw.listeners.http.forward_auth, &raw.agent.http.forward_auth];
-    if listeners.iter().any(|it| !it.certificate_header.is_empty()) {
-        return;
-    }
-    for (name, provider) in &raw.providers {
-        if provider
-            .certificate
-            .as_ref()
-            .is_some_and(|it| it.from == RawCertificateSource::ForwardAuth)
-        {
-            root.key("providers").key(name).key("certificate").key("from").warn(
-                "forward-auth proxies have no header in which to send the certificate",
-                "set `listeners.http.forward_auth.certificate_header`",
-            );
-        }
     }
 }
 

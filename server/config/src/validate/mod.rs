@@ -12,6 +12,7 @@ mod agent;
 mod always_headers;
 mod authorization;
 mod body_readers;
+mod certificate_sources;
 mod cluster;
 mod compose;
 mod compression;
@@ -42,6 +43,7 @@ mod storage;
 mod telemetry;
 mod traffic;
 mod transform;
+mod unremovable_headers;
 mod upgrades;
 mod upstreams;
 mod webhooks;
@@ -335,6 +337,8 @@ mod cascading_errors_tests;
 mod hostile_tests;
 #[cfg(test)]
 mod lease_tests;
+#[cfg(test)]
+mod provider_tests;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

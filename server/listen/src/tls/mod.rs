@@ -8,6 +8,7 @@
 //! between nodes; `handshake_error.rs` describes failed handshakes; `managed.rs` serves a certificate
 //! from an ACME CA; `crl.rs` reads revocations, and `revocation_watch.rs` applies them to open
 //! connections. `secret.rs` needs no certificates: it derives its keys from the cluster's secret.
+//! `file_format.rs` and `diagnosis.rs` say what is wrong with a file.
 
 mod acceptor;
 mod budgeted_stream;
@@ -16,6 +17,8 @@ mod cert_status;
 mod client;
 mod cluster_peer;
 mod crl;
+mod diagnosis;
+pub mod file_format;
 mod handshake_error;
 mod joined_write;
 mod managed;

@@ -1,20 +1,23 @@
 //! Loads certificates and keys from PEM files.
 
+use std::fmt;
 use std::fs::File;
 use std::hash::Hasher as _;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustls::RootCertStore;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
-use rustls::{Error, InconsistentKeys, RootCertStore};
 use siphasher::sip::SipHasher13;
 use tollgate_runtime::files::open_regular;
 use tollgate_trust::Trust;
 
+use super::diagnosis::{SUPPORTED_KEYS, parse, unusable_leaf};
+use super::file_format::{self, Expected};
 use crate::secret_permissions;
 
 /// Bytes of a file of certificates; a system's whole bundle has a quarter of it.
@@ -36,13 +39,33 @@ pub struct KeyPairFiles {
 pub(crate) type Identity = Arc<CertifiedKey>;
 
 /// An invalid certificate or key file. Never contains key material.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}: {message}", path.display())]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PemError {
     /// The file.
     pub path: PathBuf,
     /// The problem with the file.
     pub(crate) message: String,
+}
+
+impl PemError {
+    /// The error for a file in whose text a parser has not found what is expected.
+    pub(super) fn mistake(path: &Path, text: &[u8], expected: Expected) -> Self {
+        let message = file_format::find_mistake(text, expected);
+        let message = message.unwrap_or_else(|| "the content of a PEM block is damaged".to_owned());
+        Self { path: path.to_owned(), message }
+    }
+}
+
+impl std::error::Error for PemError {}
+
+impl fmt::Display for PemError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if file_format::is_pasted(&self.path.to_string_lossy()) {
+            return f
+                .write_str("expected the path of a file, but the value is the PEM text itself");
+        }
+        write!(f, "{}: {}", self.path.display(), self.message)
+    }
 }
 
 /// The crypto provider for all TLS.
@@ -57,22 +80,48 @@ impl KeyPairFiles {
     /// [`PemError`], for the file that is wrong.
     pub fn load(&self) -> Result<Identity, PemError> {
         let chain = certificates(&self.cert)?;
-        let invalid = |message: String| PemError { path: self.key.clone(), message };
         secret_permissions::warn_if_exposed(&self.key);
-        let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?)
-            .map_err(|_| invalid("the file contains no PEM private key".to_owned()))?;
-        let identity =
-            CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
-                Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => invalid(format!(
-                    "the private key does not match the certificate {}",
-                    self.cert.display()
-                )),
-                error => invalid(format!(
-                    "cannot use the private key with the certificate {}: {error}",
-                    self.cert.display()
-                )),
-            })?;
-        Ok(Arc::new(identity))
+        let text = read(&self.key)?;
+        let key = PrivateKeyDer::from_pem_slice(&text)
+            .map_err(|_| PemError::mistake(&self.key, &text, Expected::PrivateKey))?;
+        match CertifiedKey::from_der(chain.clone(), key.clone_key(), &provider()) {
+            Ok(identity) => Ok(Arc::new(identity)),
+            Err(_) => Err(self.explain_refusal(&chain, key)),
+        }
+    }
+
+    /// rustls gives one message for most causes, or blames the wrong file.
+    fn explain_refusal(
+        &self,
+        chain: &[CertificateDer<'_>],
+        key: PrivateKeyDer<'static>,
+    ) -> PemError {
+        let of_cert = |message| PemError { path: self.cert.clone(), message };
+        let of_key = |message| PemError { path: self.key.clone(), message };
+        if let Some(problem) = chain.first().and_then(unusable_leaf) {
+            return of_cert(format!("cannot use the certificate: {problem}"));
+        }
+        let Ok(key) = provider().key_provider.load_private_key(key) else {
+            return of_key(format!("the private key is damaged or unsupported; {SUPPORTED_KEYS}"));
+        };
+        let has_key = |der: &CertificateDer<'_>| match (parse(der), key.public_key()) {
+            (Some(certificate), Some(own)) => certificate.public_key().raw == own.as_ref(),
+            _ => false,
+        };
+        match chain.iter().position(has_key) {
+            Some(0) => {
+                of_cert("the certificate has an unsupported or malformed extension".to_owned())
+            }
+            Some(index) => of_cert(format!(
+                "the private key belongs to certificate {} of the file; put that one first, before \
+                 its issuers",
+                index + 1
+            )),
+            None => of_key(format!(
+                "the private key does not match the certificate {}",
+                self.cert.display()
+            )),
+        }
     }
 }
 
@@ -90,19 +139,16 @@ pub(crate) fn trust(path: &Path) -> Result<Arc<Trust>, PemError> {
 }
 
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
-    let invalid = |message: &str| PemError { path: path.to_owned(), message: message.to_owned() };
-    let bytes = read(path)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
-    match found {
-        Ok(found) if found.is_empty() => Err(invalid("the file contains no PEM certificate")),
-        Ok(found) => Ok(found),
-        Err(_) => Err(invalid("the file is truncated or not in PEM format")),
+    let text = read(path)?;
+    match CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() {
+        Ok(found) if !found.is_empty() => Ok(found),
+        _ => Err(PemError::mistake(path, &text, Expected::Certificate)),
     }
 }
 
-/// A file of certificates or keys, within bounds.
+/// The text of a file of certificates or keys, within bounds.
 fn read(path: &Path) -> Result<Vec<u8>, PemError> {
-    read_at_most(path, FILE_BYTES_MAX)
+    Ok(file_format::normalize(&read_at_most(path, FILE_BYTES_MAX)?))
 }
 
 pub(super) fn read_at_most(path: &Path, bytes_max: u64) -> Result<Vec<u8>, PemError> {
@@ -175,6 +221,11 @@ mod tests {
         assert!(text.starts_with(one.key.to_str().unwrap()) && text.contains("PEM"), "{text}");
         let secret = fs::read_to_string(&one.key).unwrap();
         assert!(!secret.lines().any(|line| text.contains(line)));
+        let pasted = KeyPairFiles { cert: one.cert.clone(), key: secret.into() };
+        assert!(pasted.load().unwrap_err().to_string().ends_with("the PEM text itself"));
+        let chain = [&other.cert, &one.cert].map(|path| fs::read_to_string(path).unwrap());
+        fs::write(&one.cert, format!("\u{feff}{}", chain.concat())).unwrap();
+        assert!(one.load().unwrap_err().message.contains("belongs to certificate 2"));
         fs::write(&one.cert, vec![b'a'; 2 << 20]).unwrap();
         assert!(one.load().unwrap_err().message.contains(&FILE_BYTES_MAX.to_string()));
     }

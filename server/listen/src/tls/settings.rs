@@ -160,7 +160,14 @@ impl ClientCertPolicy {
         let built = builder.build();
         let inner = built
             .map_err(|error| PemError { path: self.ca.clone(), message: error.to_string() })?;
-        Ok(Arc::new(PolicyVerifier { inner, trust, names: self.names.clone(), revoked }))
+        let revocations = match revoked {
+            Some(revoked) => {
+                let trust = Trust::new(revoked.still_trusted(&pem::certificates(&self.ca)?));
+                Some(Revocations { revoked, trust })
+            }
+            None => None,
+        };
+        Ok(Arc::new(PolicyVerifier { inner, trust, names: self.names.clone(), revocations }))
     }
 }
 
@@ -185,7 +192,14 @@ pub(super) struct PolicyVerifier {
     inner: Arc<dyn ClientCertVerifier>,
     trust: Arc<Trust>,
     names: Vec<San>,
-    revoked: Option<Arc<RevokedCerts>>,
+    revocations: Option<Revocations>,
+}
+
+/// The CRLs, and what they leave of the CA file. A client needs one chain that avoids them.
+#[derive(Debug)]
+struct Revocations {
+    revoked: Arc<RevokedCerts>,
+    trust: Trust,
 }
 
 impl PolicyVerifier {
@@ -197,19 +211,29 @@ impl PolicyVerifier {
         presented_at: UnixTime,
         now: UnixTime,
     ) -> Result<(), Error> {
-        // The members of a cluster may share one self-signed certificate.
-        if !self.trust.accepts_directly(leaf, PeerRole::Client, presented_at)? {
-            self.trust.verify_by_issuers(now, |issuers| {
+        let verify_by = |trust: &Trust, intermediates: &[CertificateDer<'_>]| {
+            // The members of a cluster may share one self-signed certificate.
+            if trust.accepts_directly(leaf, PeerRole::Client, presented_at)? {
+                return Ok(());
+            }
+            trust.verify_by_issuers(now, |issuers| {
                 let builder = WebPkiClientVerifier::builder_with_provider(issuers, pem::provider());
                 let verifier =
                     builder.build().map_err(|error| Error::General(error.to_string()))?;
                 verifier.verify_client_cert(leaf, intermediates, presented_at).map(drop)
-            })?;
-        }
-        if let Some(revoked) = &self.revoked
-            && intermediates.iter().chain([leaf]).any(|it| revoked.is_revoked(it))
-        {
-            return Err(CertificateError::Revoked.into());
+            })
+        };
+        match &self.revocations {
+            None => verify_by(&self.trust, intermediates)?,
+            Some(Revocations { revoked, trust }) => {
+                let mut valid = intermediates.to_vec();
+                valid.retain(|it| !revoked.is_revoked(it));
+                if revoked.is_revoked(leaf) || verify_by(trust, &valid).is_err() {
+                    // Only a chain that would otherwise pass is reported as revoked.
+                    verify_by(&self.trust, intermediates)?;
+                    return Err(CertificateError::Revoked.into());
+                }
+            }
         }
         if self.names.is_empty() || san::is_allowed(&self.names, leaf) {
             return Ok(());

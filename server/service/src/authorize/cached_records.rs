@@ -1,11 +1,11 @@
 //! Authorization in an agent, which has only the API keys and revocations that it has fetched.
 
 use tollgate_auth::reasons;
-use tollgate_auth::{AuthRequest, AuthVerdict, Authorized, Authorizer, Denial};
+use tollgate_auth::{AuthRequest, AuthVerdict, Authorized, Authorizer, Denial, SetCookies};
 use tollgate_core::time::Monotonic;
 use tollgate_registry::RecordCache;
 
-use super::{AuthzService, early_denial, screening};
+use super::{AuthzService, screening};
 use crate::ledger::NodeClient;
 
 /// Evaluations of one request. An imported key takes two fetches, and a token beside it one more.
@@ -22,10 +22,13 @@ impl AuthzService {
         request: &'a AuthRequest<'a>,
         deadline: Option<Monotonic>,
     ) -> AuthVerdict<'a> {
+        // A later round finds a service's answer in the cache, which keeps no cookies.
+        let mut cookies = SetCookies::default();
         for _ in 0..ROUNDS_MAX {
             let evaluation =
                 routes.authorize_with(newest, request, self.decider.ledger().time_range());
             let (mut verdict, missing) = RecordCache::track_misses(evaluation).await;
+            cookies.merge(std::mem::take(&mut verdict.cookies));
             if !missing.records.is_empty() {
                 let fetched = nodes.read_records(&missing, nodes.timeout(deadline)).await;
                 let cache = self.registry.as_ref().and_then(|it| it.record_cache());
@@ -43,9 +46,9 @@ impl AuthzService {
             if lacks_blocks && verdict.outcome.as_ref().is_ok_and(|it| !is_open(it)) {
                 verdict.deny(Denial::new(reasons::NO_NODE));
             }
-            return verdict;
+            return AuthVerdict { cookies, ..verdict };
         }
-        early_denial(Denial::new(reasons::NO_NODE))
+        AuthVerdict { cookies, ..AuthVerdict::denied(Denial::new(reasons::NO_NODE)) }
     }
 }
 

@@ -147,7 +147,7 @@ mod tests {
     use tollgate_testing::logs::capture_logs;
 
     use super::*;
-    use crate::authorize::{Authorization, early_denial};
+    use crate::authorize::Authorization;
 
     #[test]
     fn denial_logs_address_and_suppressed_count() {
@@ -162,7 +162,7 @@ mod tests {
         let authorization = Authorization { log: DecisionLog::Denied, ..Authorization::default() };
         let deny = |second: u64| {
             let now = Wall::from_nanos(second * NANOS_PER_SECOND);
-            let verdict = early_denial(Denial::new(reasons::UNKNOWN_KEY));
+            let verdict = tollgate_auth::AuthVerdict::denied(Denial::new(reasons::UNKNOWN_KEY));
             log.write(&request, &AuthzResult { now, ..AuthzResult::of(verdict, &authorization) });
         };
         let ((), lines) = capture_logs(|| {

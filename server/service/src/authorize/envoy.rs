@@ -144,8 +144,13 @@ fn add_edits<'a>(
     headers_to_remove.extend(edits.remove.into_iter().chain(spellings));
     // ext_authz removes headers after it has set them.
     headers_to_remove.retain(|removed| headers.iter().all(|(name, _)| name != removed));
-    response_headers
-        .extend(edits.set_in_response.into_iter().map(|(name, value)| (name, value.into())));
+    // A response that has a session's cookie must stay out of caches.
+    let has_cookie = response_headers.iter().any(|(name, _)| *name == "set-cookie");
+    for (name, value) in edits.set_in_response {
+        if !has_cookie || name != "cache-control" {
+            response_headers.push((name, value.into()));
+        }
+    }
 }
 
 /// The response to a request that was denied without a verdict.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use tollgate_auth::{AuthRequest, Denial, DenialKind, EDGE_KEY, SCREENED_KEY, reasons};
+use tollgate_auth::{AuthRequest, Denial, DenialKind, EDGE_KEY, SCREENED_KEY, SetCookies, reasons};
 use tollgate_core::request_body::NO_BODY_KEY;
 use tollgate_edge::{BodyReader, BodyReading, BufferBudget, BufferError, RequestBody};
 use tollgate_proto::authorization::{BodyView, CheckResponseView};
@@ -36,14 +36,15 @@ impl AuthzService {
         let (response, delay) = {
             let active = self.decider.active();
             let reading;
+            let mut cookies = SetCookies::default();
             let mut request = sent;
             let mut content_type = None;
             active.authorization.find_envoy_client(&mut request, call.client);
             if let Some(reader) = find_reader(&active.authorization, &mut request, body) {
                 let read =
                     self.read_body(&active, reader, &request, body, call.clone(), &mut encode);
-                reading = match Box::pin(read).await {
-                    Ok(reading) => reading,
+                (reading, cookies) = match Box::pin(read).await {
+                    Ok(read) => read,
                     Err(denied) => return denied,
                 };
                 request.context.push((SCREENED_KEY, ""));
@@ -53,8 +54,10 @@ impl AuthzService {
             let (request, version) = (&request, self.route_version(&active, &request));
             let call =
                 CallInfo { parent: call.parent.or_else(|| self.request_parent(request)), ..call };
-            let respond =
-                |result: AuthzResult<'_>| response(request, &result, content_type, encode);
+            let respond = |mut result: AuthzResult<'_>| {
+                result.add_cookies(cookies);
+                response(request, &result, content_type, encode)
+            };
             self.evaluate(version.config(&active), &version, request, call, None, respond).await
         };
         after_delay(response, delay).await
@@ -69,19 +72,20 @@ impl AuthzService {
         sent: BodyView<'_>,
         call: CallInfo,
         encode: &mut (impl FnMut(&CheckResponseView<'_>) -> R + Send),
-    ) -> Result<Box<BodyReading>, R> {
+    ) -> Result<(Box<BodyReading>, SetCookies), R> {
         let mut denied = None;
         let mut deny =
             |result: AuthzResult<'_>| denied = Some(response(request, &result, None, &mut *encode));
-        let caller = self.screen(active, request, call, &mut deny).await;
+        let screened = self.screen(active, request, call, &mut deny).await.unwrap_or_default();
         if let Some(denied) = denied {
             return Err(denied);
         }
-        let buffers = BufferBudget::new(self.decider.buffers(), caller.unwrap_or_default());
-        read(reader, request, sent, &buffers).await.map_err(|_| {
+        let buffers = BufferBudget::new(self.decider.buffers(), screened.caller);
+        let reading = read(reader, request, sent, &buffers).await.map_err(|_| {
             self.count_refused(DenialKind::Unavailable);
             refusal(&active.authorization, request, &Denial::new(reasons::OVERFLOW), encode)
-        })
+        })?;
+        Ok((reading, screened.cookies))
     }
 }
 

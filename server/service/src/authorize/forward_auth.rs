@@ -146,8 +146,11 @@ impl ProxyKind {
                 self.allow(request, allowed, rules_for(result.authorization, request, verdict))
             }
         };
-        for (name, value) in headers {
+        for (name, value) in headers.iter().filter(|(name, _)| *name != SET_COOKIE) {
             add_header(&mut response, *name, value);
+        }
+        for (name, line) in self.cookie_headers(request, result) {
+            add_header(&mut response, name, line);
         }
         add_header(&mut response, DECISION, id.to_string());
         response

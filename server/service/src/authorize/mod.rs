@@ -37,6 +37,7 @@ mod recheck;
 mod result;
 mod route_version;
 mod screening;
+mod service_cookies;
 mod shared_state;
 #[cfg(test)]
 mod slot_wait_tests;
@@ -46,7 +47,6 @@ mod step;
 pub mod testing;
 mod waiting;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -247,9 +247,10 @@ impl AuthzService {
             }
             let mut stale = None;
             if let Some(denied) = &limited.denied {
-                verdict = early_denial(denied.to_denial());
+                verdict = AuthVerdict::denied(denied.to_denial());
             } else if let Some(denied) = version.denial() {
-                (verdict, stale) = (early_denial(denied), Some(Retry::After(Duration::ZERO)));
+                (verdict, stale) =
+                    (AuthVerdict::denied(denied), Some(Retry::After(Duration::ZERO)));
             } else {
                 let authorized = if version.is_other() || self.decider.nodes().is_some() {
                     let newest = authorization;
@@ -276,7 +277,7 @@ impl AuthzService {
         let delay = self.throttle(authorization, request, deadline, &mut verdict, &mut headers);
         let over = tightest.filter(|it| it.outcome.retry_after.is_some());
         let over = over.and_then(|it| it.limit_name(active));
-        let result = AuthzResult {
+        let mut result = AuthzResult {
             verdict,
             headers,
             tightest,
@@ -291,6 +292,9 @@ impl AuthzService {
             authorization,
             now,
         };
+        if !result.verdict.cookies.is_empty() {
+            result.add_cookies(result.verdict.cookies.clone());
+        }
         if !screening::has_passed(&result.verdict) {
             self.metrics.count(&result.verdict);
             self.log.write(request, &result);
@@ -354,15 +358,4 @@ async fn after_delay<R>(response: R, delay: Option<Delay>) -> R {
         out_of_line(|| delay.wait()).await;
     }
     response
-}
-
-/// The verdict for a request denied before evaluation.
-const fn early_denial(denied: Denial) -> AuthVerdict<'static> {
-    AuthVerdict {
-        route: None,
-        identity: None,
-        shadow: None,
-        limits: Cow::Borrowed(&[]),
-        outcome: Err(denied),
-    }
 }

@@ -4,12 +4,20 @@
 //! and its denials are counted and logged like any other. A request that passes leaves no other trace,
 //! and is decided again with its body, which may have taken a minute to arrive.
 
-use tollgate_auth::{AuthRequest, AuthVerdict, Identity, SCREENING_KEY, reasons};
+use tollgate_auth::{AuthRequest, AuthVerdict, Identity, SCREENING_KEY, SetCookies, reasons};
 use tollgate_runtime::share::CallerId;
 
 use super::{AuthzResult, AuthzService};
 use crate::call_info::CallInfo;
 use crate::snapshot::ActiveConfig;
+
+/// What screening has found out about a request that passes.
+#[derive(Default)]
+pub(crate) struct Screened {
+    pub(crate) caller: CallerId,
+    /// The next decision finds its service's answer in the cache, which keeps no cookies.
+    pub(crate) cookies: SetCookies,
+}
 
 impl AuthzService {
     /// Returns the caller of a request that passes, and shows any other result to `deny`. The next
@@ -20,12 +28,13 @@ impl AuthzService {
         request: &AuthRequest<'_>,
         call: CallInfo,
         deny: &mut (dyn FnMut(AuthzResult<'_>) + Send),
-    ) -> Option<CallerId> {
+    ) -> Option<Screened> {
         let mut request = request.clone();
         request.context.push((SCREENING_KEY, ""));
         let respond = |result: AuthzResult<'_>| {
             if has_passed(&result.verdict) {
-                return Some(caller_id(result.verdict.identity.as_deref(), &request));
+                let caller = caller_id(result.verdict.identity.as_deref(), &request);
+                return Some(Screened { caller, cookies: result.verdict.cookies });
             }
             deny(result);
             None

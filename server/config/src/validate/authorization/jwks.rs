@@ -3,16 +3,18 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use tollgate_auth::Issuer;
 use tollgate_auth::jwks::{
-    FetchError, FetchPolicy, JwksLocation, KeyOrigin, KeySet, KeySetError, Settings, StaticKeys,
+    FetchError, FetchPolicy, JwksLocation, KeyOrigin, KeySet, KeySetError, KeyStore as _, Settings,
+    StaticKeys,
 };
+use tollgate_auth::{Algorithm, Issuer};
 use tollgate_listen::tls::ClientTls;
+use tollgate_listen::tls::file_format::{self, Expected};
 use tollgate_runtime::files::open_regular;
 
 use super::{Field, Inputs};
 use crate::authorization::{KeySource, RemoteJwks};
-use crate::raw::RawKeys;
+use crate::raw::{RawJwt, RawKeys};
 use crate::validate::secret::resolve_secret;
 
 /// Bytes of a file or text with keys.
@@ -24,6 +26,7 @@ pub(super) struct KeyOwner<'a> {
     pub(super) provider: &'a str,
     /// `None` if the issuer is invalid.
     pub(super) issuer: Option<&'a Issuer>,
+    pub(super) algorithms: &'a [Algorithm],
 }
 
 pub(super) fn key_source(
@@ -59,7 +62,7 @@ pub(super) fn key_source(
             inputs.key_files.push(path);
             read
         }
-        "inline" => parse_keys(text.as_bytes()).map_err(|error| describe(&error)),
+        "inline" => parse_keys(text.as_bytes()).map_err(|error| describe(&error, text.as_bytes())),
         _ => resolve_secret(field, text, &inputs.base_dir)
             .and_then(|bytes| KeySet::from_secret(&bytes).map_err(|error| error.to_string())),
     };
@@ -69,13 +72,52 @@ pub(super) fn key_source(
 /// The keys of a file. An empty JWKS is valid, because a failed reload would keep the keys that
 /// it withdraws.
 fn file_keys(field: &Field<'_>, bytes: &[u8]) -> Result<KeySet, String> {
+    let bytes = &file_format::normalize(bytes);
     match parse_keys(bytes) {
         Err(KeySetError::Empty { skipped: 0, .. }) if is_json(bytes) => {
             let message = "the JWKS is empty, so all JWTs of this provider are rejected";
             field.warn(message, "add the issuer's public keys to the file");
             Ok(KeySet::default())
         }
-        parsed => parsed.map_err(|error| describe(&error)),
+        parsed => parsed.map_err(|error| describe(&error, bytes)),
+    }
+}
+
+/// Reports local keys that cannot verify the algorithms of their provider, whose field this is.
+pub(super) fn check_algorithms(
+    provider: &Field<'_>,
+    raw: &RawJwt,
+    keys: &KeySource,
+    algorithms: &[Algorithm],
+) {
+    let KeySource::Local(keys) = keys else { return };
+    let Ok(keys) = keys.current() else { return };
+    let field = provider.key("algorithms");
+    if algorithms.len() < raw.algorithms.len() || field.has_errors() || field.is_reported() {
+        return;
+    }
+    if let Some(mismatch) = keys.mismatch(algorithms) {
+        let message = format!("every JWT would be rejected: {mismatch}");
+        if raw.keys.file.is_empty() {
+            field.reject(message, mismatch.remedy());
+        } else {
+            // A failed reload would keep the keys that the file withdraws.
+            provider.key("keys").key("file").warn(message, mismatch.remedy());
+        }
+    } else if !raw.keys.secret.is_empty() {
+        for (field, algorithm) in field.items(algorithms) {
+            if let Some(bytes) = algorithm.secret_bytes_min()
+                && !keys.supports(*algorithm)
+            {
+                let name = algorithm.name();
+                field.warn(
+                    format!(
+                        "JWTs with {name} are rejected: the secret has less than {bytes} bytes"
+                    ),
+                    format!("use a longer secret, or remove {name} from `algorithms`"),
+                );
+            }
+        }
     }
 }
 
@@ -109,6 +151,7 @@ fn remote_keys(
     let tls = field.client_tls(ClientTls { identity: None, roots: ca.clone() });
     let tls = field.key("ca").check(tls.load())?;
     let settings = Settings {
+        algorithms: owner.algorithms.to_vec(),
         refresh,
         stale_if_error: stale,
         timeout,
@@ -122,12 +165,14 @@ fn parse_keys(bytes: &[u8]) -> Result<KeySet, KeySetError> {
     if is_json(bytes) { KeySet::parse(bytes, KeyOrigin::Local) } else { KeySet::from_pem(bytes) }
 }
 
-fn describe(error: &KeySetError) -> String {
+fn describe(error: &KeySetError, bytes: &[u8]) -> String {
+    if !is_json(bytes)
+        && let Some(mistake) = file_format::find_mistake(bytes, Expected::PublicKey)
+    {
+        return mistake;
+    }
     match error {
-        KeySetError::Empty { skipped: 0, .. } => "no key found: expected a JWKS, a PEM public key \
-                                                  or a PEM certificate; an HMAC secret belongs in \
-                                                  `keys.secret`"
-            .to_owned(),
+        KeySetError::Empty { skipped: 0, .. } => "the JWKS has no keys".to_owned(),
         error => error.to_string(),
     }
 }
@@ -137,6 +182,10 @@ fn is_json(bytes: &[u8]) -> bool {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
+    if file_format::is_pasted(&path.to_string_lossy()) {
+        let message = "expected the path of a file, but the value is PEM text; use `keys.inline`";
+        return Err(message.to_owned());
+    }
     let read_error = |error: std::io::Error| format!("cannot read {}: {error}", path.display());
     let mut bytes = Vec::new();
     let file = open_regular(path).map_err(read_error)?;

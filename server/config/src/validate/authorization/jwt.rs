@@ -7,7 +7,7 @@ use std::time::Duration;
 use tollgate_auth::jwt::{ClaimMapping, Settings, is_guid};
 use tollgate_auth::{Algorithm, ApiKeySettings, CredentialSource, Issuer, has_stray_bracket};
 
-use super::jwks::{KeyOwner, key_source};
+use super::jwks::{KeyOwner, check_algorithms, key_source};
 use super::{
     Field, Inputs, RESERVED_NAMES, certificate, check_name, http_provider, introspection, names,
     tenants,
@@ -111,10 +111,11 @@ fn jwt_provider(
     let sources = credential_sources(&field.key("from"), &raw.from);
     let leeway = field.key("leeway").duration(raw.leeway);
     let lifetime = field.key("max_lifetime").duration(raw.max_lifetime);
-    let owner = KeyOwner { provider: name, issuer: issuer.as_ref() };
+    let owner = KeyOwner { provider: name, issuer: issuer.as_ref(), algorithms: &algorithms };
     let keys = key_source(&field.key("keys"), &raw.keys, owner, inputs);
     refuse_shared_secrets(&field.key("algorithms"), &algorithms, raw, keys.as_ref());
     let keys = keys?;
+    check_algorithms(field, raw, &keys, &algorithms);
     let texts = |list: &[String]| list.iter().map(|text| text.as_str().into()).collect();
     let settings = Settings {
         name: Arc::from(name),

@@ -94,6 +94,7 @@ pub(super) fn validate(
 ) -> Authorization {
     let (issuing, api_keys) = api_keys::validate(root, &raw.authorization, &inputs.base_dir);
     let providers = jwt::providers(root, &raw.providers, &api_keys, inputs);
+    super::unremovable_headers::refuse_credentials(root, raw);
     let requirements = requirements::validate(root, &raw.requirements, &providers);
     let expressions = Expressions::new(Arc::clone(&renames));
     let named = NamedLimits::new(root, raw, limits, &renames, &expressions, &providers);

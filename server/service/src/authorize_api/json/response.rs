@@ -183,9 +183,12 @@ impl<'a> Identity<'a> {
 impl<'a> ResponseToSend<'a> {
     fn from_wire(response: &'a v1::HttpResponse) -> Self {
         let mut headers = BTreeMap::<_, Cow<'_, str>>::new();
+        // One of an allowed request's cookies could be half a session, which is worse than the old one.
+        let cookies = response.headers.iter().filter(|it| it.name == "set-cookie");
+        let drops_cookies = response.status == 200 && cookies.count() > 1;
         for v1::Header { name, value } in &response.headers {
             // Joined lines would give the first cookie the attributes of the others (RFC 6265 §3).
-            if name == "set-cookie" && headers.contains_key("set-cookie") {
+            if name == "set-cookie" && (drops_cookies || headers.contains_key("set-cookie")) {
                 continue;
             }
             let value = String::from_utf8_lossy(value);

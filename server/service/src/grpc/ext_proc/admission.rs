@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue};
-use tollgate_auth::{AuthRequest, Denial, Identity, SCREENED_KEY, reasons};
-use tollgate_core::limit::headers::is_list;
+use tollgate_auth::{AuthRequest, Denial, Identity, SCREENED_KEY, SetCookies, reasons};
 use tollgate_edge::{
     BodyReading, BufferBudget, BufferError, EdgeError, PromptReader, RECHECK_INTERVAL, RequestBody,
     strip_body_headers,
 };
-use tollgate_proto::authorization::{CheckResponseView, HttpResponseView};
+use tollgate_proto::authorization::{CheckResponseView, HttpResponseView, is_appended};
 use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed, Streamed};
 use tollgate_proto::ext_proc::{Direction, Head, HeaderEdits, Message};
 use tollgate_runtime::share::{CallerId, Permit};
@@ -56,6 +55,8 @@ pub(super) struct Admission<'a> {
     upload: Upload,
     /// Counts `head`, which an admitted request no longer needs.
     head_memory: Permit,
+    /// What a service has set during screening.
+    cookies: SetCookies,
 }
 
 /// The instructions for an allowed request.
@@ -127,7 +128,8 @@ impl Admission<'_> {
         let upload = Upload::new(head, modes, call.sends_body_on_demand, body);
         let head_memory = buffers.permit(CallerId::default());
         let active = processor.service.authorize.snapshot();
-        Admission { processor, call, head, channel, charges, active, upload, head_memory }
+        let cookies = SetCookies::default();
+        Admission { processor, call, head, channel, charges, active, upload, head_memory, cookies }
             .admit()
             .await
     }
@@ -209,12 +211,14 @@ impl Admission<'_> {
         let mut deny =
             |result: AuthzResult<'_>| denied = response(request, &result, None, Stop::denied);
         let authorize = &self.processor.service.authorize;
-        let caller = tokio::select! {
+        let screened = tokio::select! {
             biased;
-            caller = authorize.screen(&self.active, request, self.call.info.clone(), &mut deny) => caller,
+            passed = authorize.screen(&self.active, request, self.call.info.clone(), &mut deny) => passed,
             stop = self.upload.read_ahead(self.channel) => return Err(stop),
         };
-        self.identify(caller.ok_or(denied)?)
+        let screened = screened.ok_or(denied)?;
+        self.cookies = screened.cookies;
+        self.identify(screened.caller)
     }
 
     /// Reads the values that the decision needs of the body.
@@ -247,6 +251,7 @@ impl Admission<'_> {
     async fn decide(&mut self, request: &AuthRequest<'_>) -> Result<Allowed, Stop> {
         let (service, active, call) = (&self.processor.service, &self.active, self.call);
         let charges = &mut *self.charges;
+        let cookies = std::mem::take(&mut self.cookies);
         let decision = async {
             if let Some(earlier) = service.holder.earlier_ends(request.source) {
                 earlier.await;
@@ -257,6 +262,7 @@ impl Admission<'_> {
                     let (own, confirmation) = Charges::new(service, active, owed);
                     (*charges, confirmed) = (Some(Box::new(own)), confirmation);
                 }
+                result.add_cookies(cookies);
                 to_allowed(active, request, &result)
             };
             let info = call.info.clone();
@@ -379,7 +385,7 @@ fn to_allowed(
             allowed.request_edits.set(name, value.as_bytes());
         }
         for (name, value) in response_headers {
-            allowed.response_edits.add(name, value.as_bytes(), is_list(name));
+            allowed.response_edits.add(name, value.as_bytes(), is_appended(name));
         }
         allowed.target =
             (!parameters.is_empty()).then(|| head::without_parameters(request.target, parameters));
