@@ -271,7 +271,10 @@ location = /sorry {{ return 200 sorry; }}
     let changes = [
         ("server {", &*server),
         ("auth_request /_tollgate;", &location),
-        ("internal;", "internal; proxy_set_header X-Tollgate-Cookies 2;"),
+        (
+            "internal;",
+            "internal; proxy_set_header X-Tollgate-Cookies 2; proxy_buffer_size 20k; proxy_buffers 4 20k;",
+        ),
         ("# Repeat your other proxy_set_header", &format!("{own_header} #")),
         ("# Repeat your add_header", &format!("{cors} #")),
     ];
