@@ -33,7 +33,7 @@ mod dispatch;
 mod edge_rules;
 mod entity_tag;
 pub mod error_form;
-mod events;
+pub mod events;
 mod exchange;
 mod failure;
 mod finalize;
