@@ -6,26 +6,26 @@ use std::time::Duration;
 
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue};
-use tollgate_auth::{AuthRequest, Denial, Identity, SCREENED_KEY, SetCookies, reasons};
+use tollgate_auth::{AuthRequest, Denial, SCREENED_KEY, SetCookies, reasons};
 use tollgate_edge::{
     BodyReading, BufferBudget, BufferError, EdgeError, PromptReader, RECHECK_INTERVAL, RequestBody,
     strip_body_headers,
 };
-use tollgate_proto::authorization::{CheckResponseView, HttpResponseView, is_appended};
 use tollgate_proto::ext_proc::BodySendMode::{self, Buffered, FullDuplexStreamed, Streamed};
-use tollgate_proto::ext_proc::{Direction, Head, HeaderEdits, Message};
+use tollgate_proto::ext_proc::{Direction, Head, Message};
 use tollgate_runtime::share::{CallerId, Permit};
 
+use super::allowed::{Allowed, to_allowed};
 use super::channel::Channel;
 use super::charges::{Charges, Owed};
 use super::head::{self, CallMetadata};
 use super::relay::Relay;
-use super::stop::{Stop, owned};
+use super::stop::Stop;
 use super::upload::Upload;
 use super::{DECIDED_TWICE, Processor};
-use crate::authorize::{AuthzResult, caller_id, copy_request, response};
+use crate::authorize::{AuthzResult, copy_request, response};
 use crate::holds::PENDING_KEY;
-use crate::snapshot::{ActiveConfig, RouteSettings};
+use crate::snapshot::ActiveConfig;
 
 const NO_HEADERS: &str = "Envoy's ext_proc filter must have `request_header_mode: SEND`";
 const NO_MODES: &str =
@@ -57,20 +57,6 @@ pub(super) struct Admission<'a> {
     head_memory: Permit,
     /// What a service has set during screening.
     cookies: SetCookies,
-}
-
-/// The instructions for an allowed request.
-#[derive(Default)]
-struct Allowed {
-    request_edits: HeaderEdits,
-    /// The target without its credentials, if it had any.
-    target: Option<String>,
-    response_edits: HeaderEdits,
-    metadata: Vec<(String, String)>,
-    identity: Option<Arc<Identity>>,
-    caller: CallerId,
-    settings: RouteSettings,
-    delay: Duration,
 }
 
 impl Admission<'_> {
@@ -361,46 +347,4 @@ fn take_owed(
     let route = result.verdict.route.filter(|_| ticket.is_some() || receipt.is_some())?;
     let (client, bill) = (request.source, call.info.bill);
     Some(Owed { route: Arc::clone(route), ticket, receipt, client, bill })
-}
-
-/// Converts the response that ext_authz would send.
-fn to_allowed(
-    active: &ActiveConfig,
-    request: &AuthRequest<'_>,
-    result: &AuthzResult<'_>,
-) -> Result<Allowed, Stop> {
-    let convert = |view: &CheckResponseView<'_>| {
-        let HttpResponseView::Ok {
-            headers,
-            headers_to_remove,
-            query_parameters_to_remove: parameters,
-            response_headers,
-        } = &view.http
-        else {
-            return Err(Stop::denied(view));
-        };
-        let mut allowed = Allowed { metadata: owned(&view.metadata), ..Allowed::default() };
-        head::add_removals(headers_to_remove, request, &mut allowed.request_edits);
-        for (name, value) in headers {
-            allowed.request_edits.set(name, value.as_bytes());
-        }
-        for (name, value) in response_headers {
-            allowed.response_edits.add(name, value.as_bytes(), is_appended(name));
-        }
-        allowed.target =
-            (!parameters.is_empty()).then(|| head::without_parameters(request.target, parameters));
-        Ok(allowed)
-    };
-    let allowed = response(request, result, None, convert)?;
-    if let Some(json) = &result.quotas {
-        return Err(Stop::quotas(json, allowed.response_edits));
-    }
-    let settings = result.verdict.route.and_then(|id| active.authorization.settings.get(id));
-    Ok(Allowed {
-        identity: result.verdict.identity.clone().filter(|it| it.has_proof()),
-        caller: caller_id(result.verdict.identity.as_deref(), request),
-        settings: settings.copied().unwrap_or_default(),
-        delay: result.delay,
-        ..allowed
-    })
 }

@@ -8,6 +8,7 @@
 //! Envoy may ignore a change of its modes, so no request depends on one that could pass unnoticed.
 
 mod admission;
+mod allowed;
 mod channel;
 mod charges;
 mod head;
