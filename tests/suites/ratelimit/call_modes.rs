@@ -117,7 +117,7 @@ async fn denials_of_spoiled_calls_repeat_the_mode() -> anyhow::Result<()> {
     };
     let long_state = "x".repeat(20_000);
     for (message, state) in [
-        (repeated(100, "a"), "a=b"),
+        (repeated(101, "a"), "a=b"),
         (repeated(6, &"x".repeat(50_000)), "a=b"),
         (plain.clone(), long_state.as_str()),
     ] {
@@ -127,7 +127,7 @@ async fn denials_of_spoiled_calls_repeat_the_mode() -> anyhow::Result<()> {
         ensure!(response.statuses.is_empty() && response.overall_code() == Code::OverLimit);
         ensure!(response.quota_mode() == QuotaMode::Check, "{response:?}");
     }
-    let descriptors = vec![json!({"entries": [{"key": "client"}]}); 100];
+    let descriptors = vec![json!({"entries": [{"key": "client"}]}); 101];
     let body = json!({"domain": "llm", "descriptors": descriptors, "quotaMode": "CHECK"});
     let response = http::post(node.http_addr(), "/json", &[], body.to_string()).await?;
     ensure!(response.text() == r#"{"overallCode":"OVER_LIMIT","quotaMode":"CHECK"}"#);
