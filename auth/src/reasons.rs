@@ -45,7 +45,7 @@ declare_errors! {
         INVALID_VALUE = 400 "invalid_value",
         /// The request lacks a value that a limit with `on_missing: deny` counts by.
         MISSING_VALUE = 400 "missing_value",
-        /// `Connection` names an identity header, so the proxy would remove Tollgate's value.
+        /// `Connection` names an identity header or `X-Forwarded-For`, so the proxy would remove it.
         NAMED_IN_CONNECTION = 400 "named_in_connection",
         /// The proxy sent no `X-Forwarded-Host`, or no `Host` to `/auth/envoy`.
         NO_HOST = 400 "no_host",

@@ -95,10 +95,7 @@ impl JwtError {
     /// Explains to operators which part of the token violates which setting.
     pub fn detail(&self) -> Cow<'static, str> {
         let text = match self {
-            Self::Member(name) => {
-                return format!("the token's `{name}` has the wrong type or is out of range")
-                    .into();
-            }
+            Self::Member(name) => return describe_member(name).into(),
             Self::Missing(name) if **name == *"aud" => {
                 "the token lacks the required claim `aud`; for such tokens, set the provider's \
                  `clients` instead of `audiences`"
@@ -168,6 +165,10 @@ impl JwtError {
         };
         text.into()
     }
+}
+
+fn describe_member(name: &str) -> String {
+    format!("the token's `{name}` has the wrong type or is out of range")
 }
 
 fn describe_key_algorithm(algorithm: Algorithm) -> String {

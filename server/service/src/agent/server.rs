@@ -114,6 +114,18 @@ async fn decide(
     })
 }
 
+/// The token of the agent's caller, or the agent's `own` if the call is the agent's.
+fn caller_authorization(
+    message: &DecideRequest,
+    own: Option<&HeaderValue>,
+) -> Result<Option<HeaderValue>, Status> {
+    match message.caller_authorization.as_deref() {
+        None => Ok(own.cloned()),
+        Some([]) => Ok(None),
+        Some(header) => Ok(Some(HeaderValue::from_bytes(header).map_err(|_| malformed())?)),
+    }
+}
+
 /// Decides a call that an agent passes on.
 async fn decide_call(
     api: &DecisionApi,
@@ -134,11 +146,7 @@ async fn decide_call(
     // The poll of a waiting request is no decision.
     let source =
         (!message.waits_for_slots).then_some(CallSource { api: Api::Decision, parent: None });
-    let authorization = match message.caller_authorization.as_deref() {
-        None => own.cloned(),
-        Some([]) => None,
-        Some(header) => Some(HeaderValue::from_bytes(header).map_err(|_| malformed())?),
-    };
+    let authorization = caller_authorization(message, own)?;
     let credential = request.has_refund_or_override().then(|| {
         let access = Arc::clone(&shared.access);
         Box::new(Credential { access, listener: api.listener, authorization })

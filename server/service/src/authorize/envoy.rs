@@ -26,6 +26,7 @@ use super::context_keys::{
     PROOF_METADATA, QUOTAS_METADATA, RECEIPT_METADATA,
 };
 use super::other_proxies::{describe, rules_for};
+use super::service_cookies::CACHE_HEADERS;
 use crate::decide::Receipt;
 
 /// The content type by which Envoy detects gRPC, whose clients read trailers and no body.
@@ -147,7 +148,7 @@ fn add_edits<'a>(
     // A response that has a session's cookie must stay out of caches.
     let has_cookie = response_headers.iter().any(|(name, _)| *name == "set-cookie");
     for (name, value) in edits.set_in_response {
-        if !has_cookie || name != "cache-control" {
+        if !has_cookie || !CACHE_HEADERS.contains(&name) {
             response_headers.push((name, value.into()));
         }
     }

@@ -292,9 +292,7 @@ impl AuthzService {
             authorization,
             now,
         };
-        if !result.verdict.cookies.is_empty() {
-            result.add_cookies(result.verdict.cookies.clone());
-        }
+        result.add_own_cookies();
         if !screening::has_passed(&result.verdict) {
             self.metrics.count(&result.verdict);
             self.log.write(request, &result);

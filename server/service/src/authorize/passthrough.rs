@@ -3,6 +3,7 @@
 use tollgate_auth::reasons;
 use tollgate_auth::{AuthRequest, AuthVerdict, Authorized, Denial, DenialKind};
 
+use super::client_address::FORWARDED_FOR;
 use super::{AuthzService, ProxyKind};
 
 /// What the client sent in `Connection`, from proxies that remove the headers named there after
@@ -75,7 +76,8 @@ impl Passthrough {
     }
 
     /// A header that tells the upstream who the client is, and that the proxy would remove because
-    /// the client names it in `Connection` (RFC 9110 §7.6.1).
+    /// the client names it in `Connection` (RFC 9110 §7.6.1). Without `X-Forwarded-For`, the client
+    /// would have the address of its load balancer.
     fn removed(self, request: &AuthRequest<'_>, allowed: &Authorized<'_>) -> Option<Box<str>> {
         if self == Self::Nothing {
             return None;
@@ -84,7 +86,9 @@ impl Passthrough {
             request.headers.all(CONNECTION).flat_map(|line| line.split(|byte| *byte == b','));
         let mut named =
             named.map(|name| String::from_utf8_lossy(name.trim_ascii()).to_ascii_lowercase());
-        named.find(|name| allowed.reserved().contains(name)).map(Into::into)
+        named
+            .find(|name| name == FORWARDED_FOR || allowed.reserved().contains(name))
+            .map(Into::into)
     }
 }
 

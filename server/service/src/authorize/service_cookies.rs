@@ -9,7 +9,19 @@ use super::{AuthzResult, ProxyKind};
 /// The header in which a forward-auth proxy says how many numbered cookies it copies.
 const COPIED_COOKIES: &str = "x-tollgate-cookies";
 
+/// The headers that say who may store a response. A CDN prefers the last two to the first.
+pub(super) const CACHE_HEADERS: [&str; 3] =
+    ["cache-control", "cdn-cache-control", "surrogate-control"];
+
 impl AuthzResult<'_> {
+    /// Adds the cookies that the verdict's own providers have set.
+    #[inline]
+    pub(super) fn add_own_cookies(&mut self) {
+        if !self.verdict.cookies.is_empty() {
+            self.add_cookies(self.verdict.cookies.clone());
+        }
+    }
+
     /// Adds cookies to the response, unless a later answer of a service has set others.
     #[inline]
     pub(crate) fn add_cookies(&mut self, cookies: SetCookies) {
@@ -18,7 +30,7 @@ impl AuthzResult<'_> {
         }
         match &self.verdict.outcome {
             // The upstream may call its response public, but no other client may get this one.
-            Ok(_) => self.headers.push(("cache-control", "no-store".to_owned())),
+            Ok(_) => self.headers.extend(CACHE_HEADERS.map(|name| (name, "no-store".to_owned()))),
             Err(denial) if denial.headers().any(|(name, _)| name == SET_COOKIE) => return,
             Err(_) => {}
         }

@@ -75,7 +75,7 @@ fn provider(seed: &mut Seed, name: &str, keys: &str) -> Value {
         3 => provider["max_lifetime"] = json!("72000s"),
         4 | 5 => provider["require_expiration"] = json!(true),
         6 | 7 => {
-            provider["claim_to_headers"] = json!([{"header_name": "x-s", "claim_name": "sub"}])
+            provider["claim_to_headers"] = json!([{"header_name": "x-s", "claim_name": "sub"}]);
         }
         _ => {}
     }
