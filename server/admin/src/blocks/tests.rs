@@ -28,7 +28,7 @@ fn listed(fixture: &Fixture, query: &str) -> Vec<String> {
 fn invalid_blocks_are_refused() {
     let fixture = Fixture::new();
     let file = "listeners: {edge: {address: ':8000', trusted_proxies: [10.1.0.0/16], client_address_from: x_forwarded_for}}
-authorization: {trusted_proxies: [10.2.0.0/16]}
+authorization: {trusted_proxies: [10.3.0.0/16]}
 routes: [{id: a, auth: none, direct_response: {}}]";
     testing::load(&fixture.decider, &SharedAuthState::none(), file);
     for request in [
@@ -41,7 +41,7 @@ routes: [{id: a, auth: none, direct_response: {}}]";
         json!({"user": "ann", "reason": "r", "expires_seconds": 1_800_000_000}),
         json!({"ip": "10.0.0.0/8", "reason": "r"}),
         json!({"ip": "::ffff:10.1.2.3", "reason": "r"}),
-        json!({"ip": "10.2.0.1", "reason": "r"}),
+        json!({"ip": "10.3.0.1", "reason": "r"}),
     ] {
         assert!(create(&fixture, request.clone()).is_err(), "{request}");
     }

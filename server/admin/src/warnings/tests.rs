@@ -14,8 +14,8 @@ const FILE: &str = "
 limits: {plan: {by: [client], limit: 10, window: 1h}, spiky: {by: [client], rate: 9/h, burst: 2}}
 tiers: {gold: {plan: 100/h}}
 providers:
-  one: {jwt: {issuer: 'https://idp.example.com/', audiences: [api], keys: {inline: KEYS}}}
-  many: {jwt: {issuer: 'https://t.example.com/{tenantid}', tenants: [], audiences: [api], keys: {inline: KEYS}}}
+  one: {jwt: {issuer: 'https://idp.example.com/', audiences: [api], algorithms: [EdDSA], keys: {inline: KEYS}}}
+  many: {jwt: {issuer: 'https://t.example.com/{tenantid}', tenants: [], audiences: [api], algorithms: [EdDSA], keys: {inline: KEYS}}}
 ";
 
 const KEYS: &str = r#"'{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'"#;

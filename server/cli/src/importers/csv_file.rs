@@ -190,7 +190,7 @@ fn restrict(
         }
     }
     let Some(reason) = inactive else { return Ok(Some(key)) };
-    imported.skip(key, &reason);
+    imported.skip(&key, &reason);
     Ok(None)
 }
 

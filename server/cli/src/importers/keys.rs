@@ -75,7 +75,7 @@ impl KeyFile {
     }
 
     /// Notes that a key is not imported, because it did not work in the other system.
-    pub(super) fn skip(&mut self, key: KeyEntry, reason: &str) {
+    pub(super) fn skip(&mut self, key: &KeyEntry, reason: &str) {
         self.notes.push(key.note(&format!("skipped key: {reason}")));
         self.inactive.insert(key.key.digest());
     }

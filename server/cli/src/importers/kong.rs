@@ -259,7 +259,7 @@ impl<'a> KongReader<'a> {
             _ if !key.get("key").is_present() => {
                 self.imported.notes.push(entry.note("skipped a credential without a `key`"));
             }
-            Some(reason) => self.imported.skip(entry, &reason),
+            Some(reason) => self.imported.skip(&entry, &reason),
             None => {
                 if let Err(reason) = self.add_active(key, entry) {
                     self.issues.push_with(|| self.document.issue_at(position, &path, reason));
@@ -284,7 +284,7 @@ impl<'a> KongReader<'a> {
             Validity::Active => {}
             Validity::ActiveFor(seconds) => entry.expire_within(seconds),
             Validity::Blocked | Validity::Expired => {
-                self.imported.skip(entry, "the key's `ttl` has expired");
+                self.imported.skip(&entry, "the key's `ttl` has expired");
                 return Ok(());
             }
         }
