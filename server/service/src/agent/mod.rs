@@ -8,6 +8,7 @@ mod block_file;
 mod key_uses;
 mod records;
 mod server;
+mod stream;
 
 pub use self::key_uses::save_last_key_uses;
 pub use self::records::RecordFollower;

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
-use prost::Message as _;
 use tollgate_admin_api::role::Permission;
 use tollgate_core::descriptor::{CallMode, Entry, INLINE_DOMAIN, Request as CoreRequest};
 use tollgate_core::limit::NAMED_DOMAIN;
 use tollgate_listen::call_peer;
-use tollgate_nodes::{StreamCall, tag_codec};
+use tollgate_nodes::tag_codec;
 use tollgate_proto::RequestBounds;
 use tollgate_proto::agent::agents_server::Agents;
 use tollgate_proto::agent::{
@@ -30,7 +29,7 @@ use tollgate_telemetry::catch_panic::catch_panic_async;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::decide::{CallOptions, CallSource, Credential, DecideError, HoldRequest, Shortage};
-use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream, StreamCheck};
+use crate::decision_api::{self, DecisionApi, DecisionApiError, ResponseStream};
 use crate::ledger::leases::LeaseRequest;
 use crate::route_sync::{limits_for_agent, version_ids};
 use crate::snapshot::Lag;
@@ -54,7 +53,10 @@ impl AgentService {
     }
 }
 
-fn authorize(api: &DecisionApi, credential: Option<&HeaderValue>) -> Result<(), DecisionApiError> {
+pub(super) fn authorize(
+    api: &DecisionApi,
+    credential: Option<&HeaderValue>,
+) -> Result<(), DecisionApiError> {
     api.shared.access.authorize(Permission::Agent, credential, api.listener)?;
     Ok(())
 }
@@ -89,7 +91,7 @@ fn malformed() -> Status {
     Status::invalid_argument("the request is malformed or exceeds a size limit of this node")
 }
 
-fn error_response(error: DecideError) -> DecideResponse {
+pub(super) fn error_response(error: DecideError) -> DecideResponse {
     DecideResponse {
         error: error.reason().to_owned(),
         permission: missing_permission(error).map_or("", Permission::name).to_owned(),
@@ -98,7 +100,7 @@ fn error_response(error: DecideError) -> DecideResponse {
 }
 
 /// Answers a request of an agent that has the credential `own`.
-async fn decide(
+pub(super) async fn decide(
     api: &DecisionApi,
     own: Option<&HeaderValue>,
     message: &DecideRequest,
@@ -231,36 +233,6 @@ fn respelled(api: &DecisionApi, raw: &[agent::Descriptor]) -> Vec<agent::Descrip
         }
     }
     descriptors
-}
-
-impl StreamCheck for DecideRequest {
-    type Response = DecideResponse;
-
-    // The requests are of different callers, so one slow group must not delay all.
-    const IS_ORDERED: bool = false;
-
-    const IN_FLIGHT_MAX: usize = <Self as StreamCall>::IN_FLIGHT_MAX;
-
-    fn decision_count(&self) -> usize {
-        self.descriptors.len() + self.late_descriptors.len()
-    }
-
-    fn bytes(&self) -> usize {
-        self.encoded_len()
-    }
-
-    fn fail(&self, _: &DecisionApiError) -> DecideResponse {
-        DecideResponse { id: self.id, ..error_response(DecideError::Internal) }
-    }
-
-    async fn answer(&self, api: &DecisionApi, own: Option<&HeaderValue>) -> DecideResponse {
-        // The errors are those that an agent derives from the status of a single call.
-        let response = match authorize(api, own) {
-            Ok(()) => decide(api, own, self).await.map_err(|_| DecideError::Internal),
-            Err(_) => Err(DecideError::NoNode),
-        };
-        DecideResponse { id: self.id, ..response.unwrap_or_else(error_response) }
-    }
 }
 
 type Responses = ResponseStream<Streaming<DecideRequest>, DecideRequest>;
