@@ -8,12 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tollgate_config::Issue;
 
+use crate::claim::{self, Claim};
 use crate::document::Document;
 use crate::note_once;
 use crate::operation::Operation;
-use crate::overlap::{self, Claim, Overlap, TooManyOverlaps};
-use crate::parameters::typed_target;
+use crate::overlap::{self, Overlap, TooManyOverlaps};
+use crate::parameters::{self, typed_target};
 use crate::security::{Demand, Security};
+use crate::segment::Values;
 
 /// Rounds of sharing guards. What these leave makes the file invalid, and the import reports that.
 const ROUNDS_MAX: usize = 8;
@@ -25,7 +27,10 @@ pub(crate) fn resolve(
     notes: &mut Vec<String>,
 ) -> Result<Vec<Operation>, Issue> {
     let mut operations = merge_twins(operations, notes);
-    add_types(&mut operations, document)?;
+    for operation in &mut operations {
+        operation.constraints = parameters::read(operation, document);
+    }
+    add_types(&mut operations)?;
     // A route that has become stricter can in turn lose requests to a laxer one.
     for _ in 0..ROUNDS_MAX {
         if !share_guards(&mut operations)? {
@@ -44,11 +49,16 @@ fn share_guards(operations: &mut [Operation]) -> Result<bool, Issue> {
         let rivals: Vec<_> = overlap.rivals.iter().map(|index| &claims[*index]).collect();
         let has_path: Vec<_> = rivals.iter().map(|it| it.target.path_shape() == shape).collect();
         for (at, own) in rivals.iter().enumerate() {
-            if !own.has_route || !has_path[at] {
+            if !own.has_route() || !has_path[at] {
                 continue;
             }
             for (other, has_path) in rivals.iter().zip(&has_path) {
-                if !has_path || own.target.may_have_query(&other.target) {
+                if !has_path || !other.has_route() || own.target.may_have_query(&other.target) {
+                    add_guards(&mut operations[own.operation], &before[other.operation]);
+                }
+            }
+            for other in overlap.wider.iter().map(|index| &claims[*index]) {
+                if constraints_differ(own, other, &before) {
                     add_guards(&mut operations[own.operation], &before[other.operation]);
                 }
             }
@@ -57,18 +67,30 @@ fn share_guards(operations: &mut [Operation]) -> Result<bool, Issue> {
     Ok(operations.iter().zip(&before).any(|(new, old)| new.demand != old.demand))
 }
 
+/// Whether a server may choose between the two by a constraint that no route can check.
+fn constraints_differ(narrower: &Claim, wider: &Claim, operations: &[Operation]) -> bool {
+    for (at, segment) in narrower.segments.iter().enumerate() {
+        if matches!(segment.values, Values::Literal(_)) {
+            continue;
+        }
+        let own = parameters::unchecked(&operations[narrower.operation], segment);
+        let others = match wider.segments.get(at) {
+            Some(segment) => parameters::unchecked(&operations[wider.operation], segment),
+            None => Vec::new(),
+        };
+        if own != others {
+            return true;
+        }
+    }
+    false
+}
+
 /// The paths of the operations, and their overlaps. `are_alike` compares two operations by index.
 pub(crate) fn find_overlaps(
     operations: &[Operation],
     are_alike: &dyn Fn(usize, usize) -> bool,
 ) -> Result<(Vec<Claim>, Vec<Overlap>), Issue> {
-    let mut claims = Vec::new();
-    for (index, operation) in operations.iter().enumerate() {
-        claims.extend(operation.target.each().map(|target| Claim::new(index, target, true)));
-        if let Some(reading) = &operation.other_reading {
-            claims.extend(reading.each().map(|target| Claim::new(index, target, false)));
-        }
-    }
+    let claims = claim::of_all(operations);
     let overlaps = overlap::find(&claims, are_alike).map_err(|TooManyOverlaps| {
         let message = "too many paths with different security match the same requests";
         operations[0].node.error(message, "start fewer paths with a parameter")
@@ -87,7 +109,11 @@ fn merge_twins(all: Vec<Operation>, notes: &mut Vec<String>) -> Vec<Operation> {
     for operation in all {
         let index = *by_shape.entry(operation.target.shape()).or_insert(operations.len());
         match operations.get_mut(index) {
-            Some(first) => add_twin(first, &operation, notes),
+            Some(first) => {
+                add_twin(first, &operation, notes);
+                first.left_out.extend(operation.left_out);
+                first.spanning_segments = first.spanning_segments.max(operation.spanning_segments);
+            }
             None => operations.push(operation),
         }
     }
@@ -152,7 +178,7 @@ fn add_guards(own: &mut Operation, other: &Operation) {
 ///
 /// Such a server runs `/{user}/{repo}` for `/issues/new`, although `/issues/{number}` is narrower.
 /// It may also run `/{year}/{title}` for `/2024/edit`, although `/{page}/edit` is narrower.
-fn add_types(operations: &mut [Operation], document: &mut Document<'_>) -> Result<(), Issue> {
+fn add_types(operations: &mut [Operation]) -> Result<(), Issue> {
     let (claims, overlaps) = find_by_demand(operations)?;
     let mut narrower = BTreeSet::new();
     let mut wider = BTreeSet::new();
@@ -168,7 +194,7 @@ fn add_types(operations: &mut [Operation], document: &mut Document<'_>) -> Resul
     }
     for index in narrower.union(&wider) {
         let operation = &mut operations[*index];
-        let Some(mut reading) = typed_target(operation, document) else { continue };
+        let Some(mut reading) = typed_target(operation) else { continue };
         // The route of the narrower path leaves the values of other types to a stricter one.
         if narrower.contains(index) {
             std::mem::swap(&mut operation.target, &mut reading);

@@ -10,10 +10,10 @@ use tollgate_core::route::PathPattern;
 
 use crate::access::{Access, Requirements};
 use crate::ambiguity::find_overlaps;
+use crate::claim::Claim;
 use crate::node::Node;
 use crate::note_once;
 use crate::operation::Operation;
-use crate::overlap::Claim;
 use crate::route::Route;
 use crate::scheme::Schemes;
 use crate::security::{Demand, Security};
@@ -42,7 +42,7 @@ impl Crossings<'_> {
         for overlap in overlaps {
             let shape = overlap.target.shape();
             let rivals: Vec<_> = overlap.rivals.iter().map(|index| &claims[*index]).collect();
-            let has_path = |claim: &&Claim| claim.has_route && claim.target.path_shape() == shape;
+            let has_path = |claim: &&Claim| claim.has_route() && claim.target.path_shape() == shape;
             let is_taken = rivals.iter().any(|it| has_path(it) && it.is_unconditional());
             let has_rivals = rivals.windows(2).any(|it| it[0].operation != it[1].operation);
             // Operations that differ only in their queries leave the bare path to none of them.

@@ -7,6 +7,7 @@
 
 mod access;
 mod ambiguity;
+mod claim;
 mod crossing;
 mod document;
 mod editor;
@@ -180,6 +181,8 @@ fn note_once(notes: &mut Vec<String>, note: String) {
 
 #[cfg(test)]
 mod format_tests;
+#[cfg(test)]
+mod guard_tests;
 #[cfg(test)]
 mod merge_tests;
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Reads the operations of a document, each with the server and the security that apply to it.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
+
 use tollgate_config::{Issue, Issues, Report, excerpt};
 
 use crate::document::{Document, Version};
@@ -7,9 +10,10 @@ use crate::node::Node;
 use crate::note_once;
 use crate::options::{Options, Settings};
 use crate::origin::Origin;
+use crate::parameters::Constraint;
 use crate::security::Demand;
 use crate::server::Server;
-use crate::target::Target;
+use crate::target::{Target, spanning_segments};
 
 /// As many as a configuration may have routes.
 const OPERATIONS_MAX: usize = 10_000;
@@ -63,6 +67,14 @@ pub(crate) struct Operation {
     /// The same path with the types of its parameters, or without them if `target` has them. It
     /// gets no route, and is set only where it affects the guards of another.
     pub(crate) other_reading: Option<Target>,
+    /// The path under the servers that get no routes.
+    pub(crate) left_out: BTreeSet<Target>,
+    /// The last segments of the path, if the first of them can stand for several.
+    pub(crate) spanning_segments: Option<usize>,
+    /// The constraints of the path's parameters, by their names in `target`.
+    pub(crate) constraints: BTreeMap<String, Constraint>,
+    /// The host of its server, which `--upstream` does not change.
+    pub(crate) host: String,
     pub(crate) origin: Option<Origin>,
     pub(crate) demand: Demand,
     /// Whether no route can serve the operation safely.
@@ -161,6 +173,11 @@ impl Reader<'_, '_> {
                 Some(list) => Demand::read(list, self.document)?,
                 None => self.demand.clone(),
             };
+            let mut left_out = BTreeSet::new();
+            for base in &server.left_out {
+                // A mistake in a server that the routes do not use must not stop the import.
+                left_out.extend(Target::new(&method, slice::from_ref(base), template).ok());
+            }
             self.operations.push(Operation {
                 node,
                 path_item: item.clone(),
@@ -168,6 +185,10 @@ impl Reader<'_, '_> {
                 shown_path: shown.clone(),
                 target,
                 other_reading: None,
+                left_out,
+                spanning_segments: spanning_segments(template),
+                constraints: BTreeMap::new(),
+                host: server.host,
                 origin: server.origin,
                 demand,
                 is_denied: false,

@@ -5,23 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::claim::{Claim, Source};
 use crate::segment::{Segment, Values};
 use crate::target::{Target, parameter_name};
 
 /// Paths that the search looks at, in all. Real documents need some thousands.
 const STEPS_MAX: usize = 5_000_000;
-
-/// One path of an operation.
-pub(crate) struct Claim {
-    /// The operation's index.
-    pub(crate) operation: usize,
-    pub(crate) target: Target,
-    /// Whether the operation has a route with this path.
-    pub(crate) has_route: bool,
-    segments: Vec<Segment>,
-    /// Whether the path ends with `/*`.
-    has_rest: bool,
-}
 
 /// Requests for which a server may run one of several operations.
 pub(crate) struct Overlap {
@@ -54,40 +43,15 @@ struct Search<'a> {
     steps: usize,
 }
 
-impl Claim {
-    pub(crate) fn new(operation: usize, target: Target, has_route: bool) -> Self {
-        let start = target.path.strip_suffix("/*");
-        let has_rest = start.is_some();
-        let written = start.unwrap_or(&target.path).split('/').filter(|it| !it.is_empty());
-        let segments = written.map(Segment::parse).collect();
-        Self { operation, target, has_route, segments, has_rest }
-    }
-
-    /// Whether its route takes all requests with its method and path.
-    pub(crate) fn is_unconditional(&self) -> bool {
-        self.has_route && self.target.query.is_empty()
-    }
-
-    /// Whether the path matches all that the other one does.
-    fn contains(&self, other: &Self) -> bool {
-        let has_length = if self.has_rest {
-            self.segments.len() <= other.segments.len()
-        } else {
-            self.segments.len() == other.segments.len() && !other.has_rest
-        };
-        let mut pairs = self.segments.iter().zip(&other.segments);
-        has_length && pairs.all(|(own, other)| own.values.contains(&other.values))
-    }
-}
-
 /// The overlaps of the claims, except those among operations that all `are_alike`.
 pub(crate) fn find(
     claims: &[Claim],
     are_alike: &dyn Fn(usize, usize) -> bool,
 ) -> Result<Vec<Overlap>, TooManyOverlaps> {
     let mut by_method = BTreeMap::<_, Vec<_>>::new();
-    for (claim, Claim { target, .. }) in claims.iter().enumerate() {
-        by_method.entry(&target.method).or_default().push(Candidate { claim, is_certain: true });
+    for (claim, Claim { target, ending, .. }) in claims.iter().enumerate() {
+        let is_certain = ending.is_none();
+        by_method.entry(&target.method).or_default().push(Candidate { claim, is_certain });
     }
     let mut search =
         Search { claims, are_alike, path: Vec::new(), by_shape: BTreeMap::new(), steps: 0 };
@@ -143,7 +107,9 @@ impl<'a> Search<'a> {
         let claims = self.claims;
         let certain = candidates.iter().filter(|it| it.is_certain);
         let certain: Vec<_> = certain.map(|it| &claims[it.claim]).collect();
-        if certain.is_empty() || self.are_all_alike(candidates) {
+        if certain.iter().all(|claim| claim.source == Source::Implied)
+            || self.are_all_alike(candidates)
+        {
             return Ok(());
         }
         self.spend(candidates.len() * certain.len())?;
@@ -155,10 +121,10 @@ impl<'a> Search<'a> {
         });
         for candidate in candidates {
             let claim = &claims[candidate.claim];
-            let is_narrower = |other: &&Claim| {
-                other.is_unconditional() && claim.contains(other) && !other.contains(claim)
-            };
-            if certain.iter().any(is_narrower) {
+            if !certain.iter().all(|other| claim.may_end_like(other)) {
+                continue;
+            }
+            if certain.iter().any(|other| claim.loses_to(other)) {
                 overlap.wider.insert(candidate.claim);
             } else {
                 overlap.rivals.insert(candidate.claim);

@@ -41,6 +41,14 @@ impl Segment {
         Self { written: written.to_owned(), values }
     }
 
+    /// The names of its parameters.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        match self.written.strip_prefix(':') {
+            Some(parameter) => parameter.split('(').take(1).collect(),
+            None => self.written.split(['{', '}']).skip(1).step_by(2).collect(),
+        }
+    }
+
     /// The segment with the name of each parameter replaced.
     pub(crate) fn renamed(&self, rename: &mut impl FnMut(&str) -> String) -> String {
         if let Some(parameter) = self.written.strip_prefix(':') {
@@ -60,6 +68,15 @@ impl Segment {
 }
 
 impl Values {
+    /// The values that end as these do, whatever comes before their last parameter.
+    pub(crate) fn with_any_start(&self) -> Self {
+        let Self::Template(texts) = self else { return self.clone() };
+        match ends(texts) {
+            (_, "") => Self::Any,
+            (_, end) => Self::Template(vec![String::new(), end.to_owned()]),
+        }
+    }
+
     /// Whether these values include all of `other`.
     pub(crate) fn contains(&self, other: &Self) -> bool {
         match (self, other) {

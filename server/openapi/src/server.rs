@@ -1,5 +1,7 @@
 //! Reads where an API is served: the paths before each operation's own, and the host to forward to.
 
+use std::collections::BTreeSet;
+
 use tollgate_config::{Issue, excerpt};
 
 use crate::node::Node;
@@ -21,6 +23,10 @@ pub(crate) struct Server {
     pub(crate) origin: Option<Origin>,
     /// At least one. Each is empty, or starts with a slash.
     pub(crate) paths: Vec<String>,
+    /// The other paths of the list, which get no routes.
+    pub(crate) left_out: BTreeSet<String>,
+    /// Empty for a relative URL.
+    pub(crate) host: String,
 }
 
 /// One entry of `servers`.
@@ -45,7 +51,8 @@ struct Variable<'a> {
 impl Server {
     /// The server of a document that names none.
     pub(crate) fn unnamed(options: &Options) -> Self {
-        Self { origin: None, paths: vec![options.base_path.clone().unwrap_or_default()] }
+        let paths = vec![options.base_path.clone().unwrap_or_default()];
+        Self { origin: None, paths, left_out: BTreeSet::new(), host: String::new() }
     }
 
     /// The server of a document, path or operation; `None` if it inherits one.
@@ -71,7 +78,7 @@ impl Server {
             others.extend(other.others);
         }
         if let Some(origin) = &server.origin
-            && others.iter().any(|other| other.host != first.url.host)
+            && others.iter().any(|other| !other.is_on_host_of(&first.url))
         {
             let note = format!(
                 "guessed that your service is {origin}, the first of several `servers`; \
@@ -126,7 +133,7 @@ impl Server {
         options: &Options,
         notes: &mut Vec<String>,
     ) -> Result<Self, Issue> {
-        let mut server = Self::unnamed(options);
+        let mut server = Self { host: url.host.clone(), ..Self::unnamed(options) };
         let shown = excerpt(&url.shown);
         if options.upstream.is_none() && matches!(url.form, Form::Absolute | Form::NoScheme) {
             let Some(origin) = &url.origin else {
@@ -167,7 +174,7 @@ impl Server {
     /// host, the path of another one may belong to another service.
     fn add_paths(&mut self, first: &ServerUrl, others: &[ServerUrl]) -> bool {
         for other in others {
-            if other.host == first.host
+            if other.is_on_host_of(first)
                 && !other.has_variable_in_path()
                 && !self.paths.contains(&other.path)
                 && self.paths.len() < PATHS_MAX
@@ -175,7 +182,12 @@ impl Server {
                 self.paths.push(other.path.clone());
             }
         }
-        others.iter().all(|other| self.paths.contains(&other.path))
+        for other in others {
+            if !self.paths.contains(&other.path) && self.left_out.len() < PATHS_MAX {
+                self.left_out.insert(other.path.clone());
+            }
+        }
+        self.left_out.is_empty()
     }
 
     fn shown_paths(&self) -> String {

@@ -7,7 +7,7 @@ use crate::origin::Origin;
 /// A server's URL, after its variables are replaced.
 pub(crate) struct ServerUrl {
     pub(crate) form: Form,
-    /// The host and port in lower case; empty for a path.
+    /// The host and port in lower case, without the default port; empty for a path.
     pub(crate) host: String,
     /// `None` unless the URL has a valid host and a scheme that the edge can forward to.
     pub(crate) origin: Option<Origin>,
@@ -57,7 +57,14 @@ impl ServerUrl {
             Some((_, rest)) => format!("…@{rest}"),
             None => text.to_owned(),
         };
-        Self { form, host: host.to_ascii_lowercase(), origin, path: normalize(path), shown }
+        let default_port = if scheme == "http" { ":80" } else { ":443" };
+        let host = host.strip_suffix(default_port).unwrap_or(host).to_ascii_lowercase();
+        Self { form, host, origin, path: normalize(path), shown }
+    }
+
+    /// Whether this entry of `servers` is on the host of the first. One without a host is.
+    pub(crate) fn is_on_host_of(&self, first: &Self) -> bool {
+        self.host.is_empty() || self.host == first.host
     }
 
     pub(crate) fn has_variable_in_path(&self) -> bool {

@@ -32,10 +32,7 @@ impl Target {
     /// Converts a path template. Documents also put a query or a fragment into it, to describe one
     /// path twice.
     pub(crate) fn new(method: &str, bases: &[String], template: &str) -> Result<Self, String> {
-        // `{?a,b}` is RFC 6570's form for optional parameters.
-        let template = template.split('#').next().and_then(|it| it.split("{?").next());
-        let template = template.unwrap_or_default();
-        let (path, query) = template.split_once('?').unwrap_or((template, ""));
+        let (path, query) = split_template(template);
         let mut paths = Vec::new();
         for base in bases {
             paths.push(path_pattern(&format!("{base}{path}"))?);
@@ -124,6 +121,38 @@ impl fmt::Display for Target {
     }
 }
 
+/// The path and the query of a template.
+fn split_template(template: &str) -> (&str, &str) {
+    // `{?a,b}` is RFC 6570's form for optional parameters.
+    let template = template.split('#').next().and_then(|it| it.split("{?").next());
+    let template = template.unwrap_or_default();
+    template.split_once('?').unwrap_or((template, ""))
+}
+
+/// The number of segments from the first parameter that takes several to the end of the path;
+/// `None` if there is none, or if the pattern's `/*` matches it.
+pub(crate) fn spanning_segments(template: &str) -> Option<usize> {
+    let (path, _) = split_template(template);
+    let segments: Vec<_> = path.split('/').filter(|it| !it.is_empty()).collect();
+    let first = segments.iter().position(|segment| takes_several(segment))?;
+    match &segments[first..] {
+        [last] if is_rest(last) => None,
+        spanning => Some(spanning.len()),
+    }
+}
+
+/// AWS writes `{proxy+}` for one or more segments, Google `{name=**}`, and others `{*rest}` or
+/// `{rest*}`.
+fn takes_several(segment: &str) -> bool {
+    let mut names = segment.split(['{', '}']).skip(1).step_by(2);
+    names.any(|it| it.starts_with('*') || it.ends_with(['+', '*']) && !it.ends_with("=*"))
+}
+
+/// Whether a last segment takes the rest of the path, however that ends.
+fn is_rest(segment: &str) -> bool {
+    segment.starts_with('{') && segment.ends_with('}') && takes_several(segment)
+}
+
 fn path_pattern(template: &str) -> Result<String, String> {
     let segments: Vec<_> = template.split('/').filter(|it| !it.is_empty()).collect();
     if segments.iter().any(|segment| [".", ".."].contains(segment)) {
@@ -135,11 +164,7 @@ fn path_pattern(template: &str) -> Result<String, String> {
         pattern.push('/');
         push_segment(&mut pattern, segment, &mut names)?;
     }
-    // AWS writes `{proxy+}` for one or more segments, Google `{name=**}`, and others `{*rest}` or
-    // `{rest*}`.
-    let name = segments.last().and_then(|last| last.strip_prefix('{')?.strip_suffix('}'));
-    if name.is_some_and(|it| it.starts_with('*') || it.ends_with(['+', '*']) && !it.ends_with("=*"))
-    {
+    if segments.last().is_some_and(|last| is_rest(last)) {
         pattern.push_str("/*");
     }
     let pattern = PathPattern::parse(if pattern.is_empty() { "/" } else { &pattern });
