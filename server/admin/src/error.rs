@@ -90,6 +90,7 @@ impl From<KeyError> for ApiError {
             | KeyError::Rotating(..)
             | KeyError::Busy
             | KeyError::NoPepper
+            | KeyError::PepperRemoved { .. }
             | KeyError::Sha256BeforeUpgrade => Self::conflict(message),
             KeyError::Labels(_) => Self::bad_request(message),
             KeyError::OtherRequest => Self::new(codes::IDEMPOTENCY_CONFLICT, message),

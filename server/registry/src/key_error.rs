@@ -54,6 +54,20 @@ pub enum KeyError {
          finish upgrading the cluster, and import the file again"
     )]
     Sha256BeforeUpgrade,
+    /// A key of an import may be one that was imported before, and perhaps revoked.
+    #[error(
+        "cannot import a new API key for client `{client}`: it may be the same as API key `{id}`, \
+         which was imported under a pepper that has been removed; list that pepper in \
+         `authorization.api_keys.peppers` again for the import, leave out this client's rows, or, \
+         if the old key may become valid again or is not in the file, run `tollgate keys delete \
+         {id}`"
+    )]
+    PepperRemoved {
+        /// The client of both keys.
+        client: Box<str>,
+        /// The ID of the stored key.
+        id: Box<str>,
+    },
     /// The record could not be written.
     #[error(transparent)]
     NotWritten(#[from] WriteError),

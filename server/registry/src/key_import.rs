@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tollgate_auth::minted::MintedToken;
-use tollgate_auth::{ApiKey, ExternalSecret, KeySecret, Peppers, SecretOrigin};
+use tollgate_auth::{ApiKey, ExternalSecret, KeySecret, PepperId, Peppers, SecretOrigin};
 use tollgate_config::IssueSettings;
 use tollgate_core::time::Wall;
 use tollgate_raft::meta::LEVEL_OF_SHA256_KEYS;
@@ -135,8 +135,70 @@ impl Registry {
                 new.push(key);
             }
         }
+        self.check_comparable(&settings.peppers, &new)?;
         Ok(new)
     }
+
+    /// Refuses a key that only seems new, because its client has one that cannot be compared with
+    /// it. A second record would make a revoked key valid again.
+    fn check_comparable(&self, peppers: &Peppers, new: &[&ExternalKey]) -> Result<(), KeyError> {
+        let mut origins: BTreeMap<&str, Vec<SecretOrigin>> = BTreeMap::new();
+        for key in new {
+            let of_client = origins.entry(&key.spec.client).or_default();
+            if !of_client.contains(&key.secret.origin()) {
+                of_client.push(key.secret.origin());
+            }
+        }
+        if origins.is_empty() {
+            return Ok(());
+        }
+        for stored in self.keys_under_removed_peppers(peppers) {
+            let Some(of_client) = origins.get(&*stored.client) else { continue };
+            if !of_client.iter().all(|origin| is_comparable(&stored, *origin, peppers)) {
+                return Err(KeyError::PepperRemoved { client: stored.client, id: stored.id });
+            }
+        }
+        Ok(())
+    }
+
+    /// The keys that have an imported secret under a pepper that is not configured.
+    fn keys_under_removed_peppers(&self, peppers: &Peppers) -> Vec<ApiKey> {
+        let records = self.records();
+        let mut keys = Vec::new();
+        for origin in SecretOrigin::IMPORTED {
+            let lookups = lookups_of(origin);
+            let mut after: Option<Vec<u8>> = None;
+            loop {
+                let Some(row) = lookups.rows(&records, after.as_deref()).next() else { break };
+                let mut id = row.id().to_vec();
+                // Lookup records are ordered by their pepper, so one step passes all those of a
+                // configured one, and an ordinary import reads no key at all.
+                if let Some((pepper, digest)) = id.split_first_chunk_mut()
+                    && is_configured(peppers, PepperId(u32::from_be_bytes(*pepper)))
+                {
+                    digest.fill(u8::MAX);
+                } else if let Ok(key_id) = str::from_utf8(&row.value) {
+                    keys.extend(self.get_key(key_id).ok());
+                }
+                after = Some(id);
+            }
+        }
+        keys
+    }
+}
+
+fn is_configured(peppers: &Peppers, pepper: PepperId) -> bool {
+    peppers.ids().any(|id| id == pepper)
+}
+
+/// Whether an import in the form `new` finds a stored key by its hashes. It cannot rely on the ID,
+/// which may come from the removed pepper.
+fn is_comparable(stored: &ApiKey, new: SecretOrigin, peppers: &Peppers) -> bool {
+    stored.secrets.iter().any(|secret| {
+        // A text gives its digest, but a digest does not give its text.
+        let has_form = secret.origin == new || secret.origin == SecretOrigin::ImportedSha256;
+        has_form && is_configured(peppers, secret.hash.pepper)
+    })
 }
 
 #[cfg(test)]

@@ -90,3 +90,47 @@ fn used_key_moves_to_the_next_pepper() {
     assert_eq!(import(&registry, &[NEW], as_digest()), 0);
     assert_eq!(import(&registry, &[NEW], as_text()), 0);
 }
+
+/// Asserts that an import under the new pepper alone is refused because of the stored key.
+fn assert_refused(registry: &Registry, secret: ExternalSecret) {
+    let keys = [ExternalKey { secret, spec: key_spec("acme") }];
+    let settings = issuing(&[NEW]);
+    let written = registry.import_keys(&settings, &keys, NOW).block_on();
+    for result in [registry.preview_import(&settings, &keys), written] {
+        let Err(KeyError::PepperRemoved { id: named, .. }) = result else { panic!("{result:?}") };
+        assert_eq!(named, id(registry));
+    }
+}
+
+#[test]
+fn removed_pepper_revives_no_revoked_key() {
+    for first in [as_text(), as_digest()] {
+        let registry = registry();
+        import(&registry, &[OLD], first);
+        let revocation = KeyUpdate { status: Some(KeyStatus::Revoked), ..KeyUpdate::default() };
+        registry.change_key(&id(&registry), revocation).block_on().unwrap();
+        // Other clients are not affected. Their keys put records of both peppers in the tables.
+        let others = [
+            ExternalSecret::Text("sk_of_another".to_owned()),
+            ExternalSecret::Sha256(KeyDigest::of("sk_of_a_third")),
+        ];
+        let others = others.map(|secret| ExternalKey { secret, spec: key_spec("other") });
+        let imported = registry.import_keys(&issuing(&[NEW]), &others, NOW).block_on();
+        assert_eq!(imported.unwrap().count(), 2);
+        assert_refused(&registry, as_text());
+        assert_refused(&registry, as_digest());
+        assert!(!accepts(&registry, &[NEW], KEY));
+        assert_eq!(import(&registry, &[NEW, OLD], as_digest()), 0);
+        registry.delete_key(&id(&registry)).block_on().unwrap();
+        assert_eq!(import(&registry, &[NEW], as_digest()), 1);
+    }
+}
+
+#[test]
+fn moved_key_refuses_only_the_form_that_cannot_be_compared() {
+    let registry = registry();
+    import(&registry, &[OLD], as_text());
+    use_key(&registry, &[NEW, OLD], KEY);
+    assert_refused(&registry, as_digest());
+    assert_eq!(import(&registry, &[NEW], ExternalSecret::Text("sk_another".to_owned())), 1);
+}

@@ -63,6 +63,9 @@ const NAMES: [(&str, &[&str]); 16] = [
 /// nginx and Caddy log the time at which a request has ended.
 const END_TIMES: [&str; 4] = ["msec", "time_iso8601", "time_local", "ts"];
 
+/// The members by which a logging library marks an application's own messages.
+const MESSAGE_FIELDS: [&str; 4] = ["msg", "message", "level", "severity"];
+
 /// Headers that can be named.
 const HEADERS_MAX: usize = 64;
 
@@ -144,7 +147,7 @@ impl JsonParser {
             (Some(request), None) => entry.set_request_line(&request, Escapes::None)?,
             // nginx's `uri` has no query, but its `request` has.
             (Some(request), Some((_, ("uri", _)))) => {
-                entry.set_request_line(&request, Escapes::None)?
+                entry.set_request_line(&request, Escapes::None)?;
             }
             (_, Some((method, (name, mut path)))) => {
                 entry.has_query = name != "uri" || self.find(line, "query").is_some();
@@ -156,6 +159,9 @@ impl JsonParser {
             // nginx leaves the fields empty for a request that it could not read.
             (None, None) if self.has_request_fields(line) => return Err(SkipError::Path),
             (None, None) => return Err(SkipError::Fields),
+        }
+        if self.is_message(line) {
+            return Err(SkipError::Diagnostic);
         }
         let (time_field, time) = self.find(line, "time").ok_or(SkipError::Time)?;
         entry.time = timestamp::parse(&time).ok_or(SkipError::Time)?;
@@ -188,6 +194,15 @@ impl JsonParser {
         let has_caller = is_named || user.is_some() || client.is_some() || key.is_some();
         entry.caller = has_caller.then(|| Box::new(Caller { user, client, key, tier }));
         Ok(entry)
+    }
+
+    /// Whether a line only mentions a method and a path, as one about a registered route does. It
+    /// has no response and no caller, nor any field that the user has named.
+    fn is_message(&self, line: &Value) -> bool {
+        let signs_of_request = ["status", "ip", "forwarded_for", "user", "client", "key"];
+        MESSAGE_FIELDS.iter().any(|name| line.get(name).is_some())
+            && signs_of_request.iter().all(|part| self.find(line, part).is_none())
+            && self.given.iter().all(|given| lookup(line, &given.field).is_none())
     }
 
     fn has_request_fields(&self, line: &Value) -> bool {

@@ -209,6 +209,7 @@ fn wrappers_change_no_request() {
         let docker = json!({"log": format!("{line}\n"), "stream": "stdout", "time": "2026-01-05"});
         for wrapped in [
             json!({"MESSAGE": line, "_PID": "7"}),
+            json!({"MESSAGE": format!("\x1b[36m{line}\x1b[0m").into_bytes()}),
             json!({"textPayload": line, "timestamp": "2026-01-05T10:00:00Z"}),
             json!({"message": docker.to_string(), "host": "node-1"}),
             docker,
@@ -292,6 +293,17 @@ fn other_lines_are_skipped_for_their_own_reason() {
     ] {
         let (entries, stats) = read(&[format!("{line}\n{LINE}").as_bytes()], &[]).unwrap();
         assert_eq!((entries.len(), skipped(&stats)), (1, vec![(reason, 1)]), "{line}");
+    }
+}
+
+#[test]
+fn message_that_mentions_a_route_is_no_request() {
+    let line = r#"{"time": 1700000000, "msg": "registered", "method": "GET", "path": "/:id;x"}"#;
+    let (entries, stats) = read(&[line.as_bytes()], &[]).unwrap();
+    assert_eq!((entries.len(), skipped(&stats)), (0, vec![(SkipError::Diagnostic, 1)]));
+    assert_eq!(read(&[line.as_bytes()], &["path=path"]).unwrap().0.len(), 1);
+    for start in [r#"{"status": 200, "#, r#"{"ip": "192.0.2.1", "#, r#"{"user": "ann", "#] {
+        assert_eq!(&*entry(&line.replace('{', start)).target, "/:id;x");
     }
 }
 

@@ -46,6 +46,11 @@ fn parse_object(object: &Value, json: &mut JsonParser, layers: usize) -> Result<
     let inner = match PAYLOADS.iter().find_map(|name| object.get(name)) {
         Some(Value::String(line)) => parse_text(line.trim_ascii(), json, layers + 1),
         Some(payload @ Value::Object(_)) => parse_object(payload, json, layers + 1),
+        // journald writes a message with control characters, such as colors, as a list of bytes.
+        Some(list @ Value::Array(_)) => {
+            let Ok(bytes) = serde_json::from_value::<Vec<u8>>(list.clone()) else { return result };
+            parse_text(String::from_utf8_lossy(&bytes).trim_ascii(), json, layers + 1)
+        }
         _ => return result,
     };
     // A server's own JSON often has a `message` too, and then its user needs to hear of `--field`.
