@@ -23,7 +23,8 @@ const UNMETERED_UPGRADE: EdgeError = EdgeError::new(
 pub struct PromptReader {
     format: UsageFormat,
     asks: bool,
-    /// A member of the body could switch the usage off, so an unreadable body is refused.
+    /// A member of the body could switch the usage off, or the prompt may be all that shows it. So
+    /// an unreadable body is refused.
     is_strict: bool,
 }
 
@@ -42,7 +43,9 @@ impl PromptReader {
     /// With `may_ask`, it sets `include_usage`. `is_enforced` is false for limits in shadow mode.
     pub fn new(format: UsageFormat, may_ask: bool, is_enforced: bool) -> Self {
         let asks = may_ask && format == UsageFormat::OpenAiChat;
-        Self { format, asks, is_strict: (asks || format.has_background_mode()) && is_enforced }
+        let needs_prompt =
+            asks || format.has_background_mode() || format == UsageFormat::GeminiEmbeddings;
+        Self { format, asks, is_strict: needs_prompt && is_enforced }
     }
 
     /// Whether to read the body of a request. `is_cheap` is asked about one that could do without.
@@ -112,11 +115,31 @@ impl PromptReader {
             Ok((prompt, None)) => {
                 Ok(ParsedRequest { body, prompt: Some(prompt), asks_for_usage: false })
             }
-            // No server reads a multipart upload as JSON.
-            Err(_) if body.bytes.starts_with(b"--") || !self.is_strict => {
+            Err(_) if !self.is_strict => {
+                let prompt = tollgate_usage::guess_prompt(self.format, &body.bytes);
+                Ok(ParsedRequest { body, prompt, asks_for_usage: false })
+            }
+            // No server reads a multipart upload as JSON. Embeddings have no uploads.
+            Err(_) if body.bytes.starts_with(b"--") && !self.format.is_embedding() => {
                 Ok(ParsedRequest { body, prompt: None, asks_for_usage: false })
             }
             Err(_) => Err(TransformError::Json.to_request_error()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn enforced_gemini_embeddings_need_every_body() {
+        for is_enforced in [true, false] {
+            let reader = PromptReader::new(UsageFormat::GeminiEmbeddings, true, is_enforced);
+            assert_eq!(
+                reader.needs_body(&HeaderMap::new(), false, || false).ok(),
+                Some(is_enforced)
+            );
         }
     }
 }

@@ -7,7 +7,7 @@ use tollgate_core::limit::Overflow;
 use tollgate_core::request_body::{BodyFault, REQUEST_SIZE_KEY};
 use tollgate_core::response::{ResponseSummary, Usage};
 
-use super::field_mask::masks_usage;
+use super::google_request::find_hidden_usage;
 use super::stored_response::generates_nothing;
 use super::{
     Cost, Estimate, EstimateSource, LimitInput, ResponseCost, RouteLimit, Uncounted, UsageSource,
@@ -85,10 +85,8 @@ impl RouteLimit {
             return Err(self.refuse(reasons::END_NOT_REPORTED, &message));
         }
         let Some(cost) = self.response_cost() else { return Ok(hits) };
-        if masks_usage(cost, input.request) {
-            let message =
-                "a field mask must select the whole usage, from which the request is charged";
-            return Err(self.refuse(reasons::INVALID_COST, message));
+        if let Some(message) = find_hidden_usage(cost, input.request) {
+            return Err(self.refuse(reasons::INVALID_COST, &message));
         }
         cost.expression.0.check_request(input.request).map_err(|denial| self.reject(denial))?;
         let saved = save(cost, input);

@@ -4,7 +4,7 @@
 mod attribute;
 mod body_keys;
 mod canonical;
-mod field_mask;
+mod google_request;
 mod hold;
 mod input;
 mod merge;

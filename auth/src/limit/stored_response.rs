@@ -8,6 +8,7 @@ use tollgate_core::method_override;
 use tollgate_core::request_body::UPGRADE_KEY;
 use tollgate_core::response::UsageFormat;
 
+use super::google_request::is_rewritten_by_query;
 use super::{LimitInput, ResponseCost, UsageSource};
 
 /// Whether `cost` reads the usage of a language model, and the request cannot cause any.
@@ -32,6 +33,8 @@ pub(super) fn generates_nothing(cost: &ResponseCost, input: &LimitInput<'_>) -> 
         && request.context_value(UPGRADE_KEY).is_none()
         && !request.headers.iter().any(|(name, _)| is_disguise(name))
         && method_override::in_query(request.query()).next().is_none()
+        // Google also serves the APIs of other vendors.
+        && !is_rewritten_by_query(request)
 }
 
 /// Whether a `POST` to this path counts tokens, cancels a response, or edits the metadata of a chat

@@ -22,6 +22,6 @@ mod tests;
 mod tokenizer;
 
 pub use self::envoy::{UnknownKeyError, has_failure_flag, summary_from_envoy};
-pub use self::prompt::read_prompt;
+pub use self::prompt::{guess_prompt, read_prompt};
 pub use self::request::{InvalidRequestError, RequestSize, ask_for_usage, request_size};
 pub use self::scanner::{BodyHead, Scanner};

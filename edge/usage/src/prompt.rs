@@ -91,9 +91,14 @@ pub fn read_prompt(format: UsageFormat, body: &[u8]) -> Result<Prompt, InvalidRe
             }
             (name, value @ [b'"' | b'[' | b'{', ..]) => {
                 let place = if name == "tools" { Place::Tool } else { Place::Content };
+                let bytes_before = text.bytes;
                 let walk = Walk { text: &mut text, place };
                 let read = walk.deserialize(&mut serde_json::Deserializer::from_slice(value));
-                text.has_hidden_work |= read.is_err();
+                // An upstream may accept what stops this parser, such as half a surrogate pair.
+                if read.is_err() {
+                    text.bytes = bytes_before + value.len() as u64;
+                    text.has_hidden_work = true;
+                }
             }
             _ => {}
         }
@@ -107,6 +112,18 @@ pub fn read_prompt(format: UsageFormat, body: &[u8]) -> Result<Prompt, InvalidRe
         output_cap: bounded.and_then(|size| Some(size.output_cap?.saturating_mul(size.choices))),
         model: size.map(|size| size.model).unwrap_or_default(),
     })
+}
+
+/// The prompt of a body that [`read_prompt`] rejects, if the upstream may still read it as JSON.
+/// Google accepts trailing commas, single quotes and names without quotes.
+pub fn guess_prompt(format: UsageFormat, body: &[u8]) -> Option<Prompt> {
+    let is_lenient = matches!(format, UsageFormat::Gemini | UsageFormat::GeminiEmbeddings);
+    let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    if !is_lenient || !text.trim_ascii_start().starts_with(b"{") {
+        return None;
+    }
+    let tokens = (text.len() as u64).div_ceil(BYTES_PER_TOKEN);
+    Some(Prompt { tokens, has_hidden_work: true, ..Prompt::default() })
 }
 
 fn is_off(value: &[u8]) -> bool {
@@ -237,6 +254,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn unreadable_text_counts_by_its_length() {
+        let text = "x".repeat(1_000 * BYTES_PER_TOKEN as usize);
+        let body = format!(r#"{{"content":{{"parts":[{{"text":"\ud800{text}"}}]}}}}"#);
+        let prompt = read_prompt(UsageFormat::GeminiEmbeddings, body.as_bytes()).unwrap();
+        assert_eq!((prompt.tokens / 1_000, prompt.has_hidden_work), (1, true));
+        let body = format!(r#"{{"contents":"{text}",}}"#);
+        let prompt = guess_prompt(UsageFormat::Gemini, body.as_bytes()).unwrap();
+        assert_eq!((prompt.tokens / 1_000, prompt.has_hidden_work), (1, true));
+        assert!(guess_prompt(UsageFormat::Gemini, b"%PDF-1.7").is_none());
+    }
 
     #[test]
     fn text_documents_count_as_prompt() {
