@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::rewrites::derived_headers;
 use super::{Field, Findings};
 
 /// The filter's usual name, and the namespace of the metadata that it writes.
@@ -127,39 +128,15 @@ impl<'a> Filter<'a> {
         keys.iter().all(|key| self.manager.get(key).boolean() == Some(true))
     }
 
-    /// The headers that Envoy fills from a JWT, and that upstreams therefore trust.
-    pub(super) fn written_headers(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        for (_, provider) in self.config.get("providers").entries() {
-            names.insert(provider.get("forward_payload_header").scalar());
-            for claim in provider.get("claim_to_headers").repeated() {
-                names.insert(claim.get("header_name").scalar());
-            }
+    /// The element `entry` of `http_filters`, and the settings that routes have for it.
+    pub(super) fn settings_of(&self, entry: Field<'a>) -> Vec<Field<'a>> {
+        let name = entry.get("name").scalar();
+        let mut settings = self.routes.descendants();
+        for value in &mut settings {
+            *value = route_settings(*value).get(&name);
         }
-        for value in self.config.descendants() {
-            let extraction = value.get("extract_only_without_validation");
-            if extraction.is_present() {
-                let name = extraction.get("verification_status_header").text();
-                let name = name.filter(|name| !name.is_empty());
-                names.insert(name.unwrap_or("x-jwt-signature-verified").to_owned());
-            }
-        }
-        names.extend(self.metadata_headers());
-        names.remove("");
-        names.iter().map(|name| name.to_ascii_lowercase()).collect()
-    }
-
-    /// The headers that routes fill from the filter's metadata.
-    fn metadata_headers(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        for value in self.routes.descendants() {
-            for addition in value.get("request_headers_to_add").repeated() {
-                if addition.mentions(FILTER_NAME) {
-                    names.insert(addition.get("header").get("key").scalar());
-                }
-            }
-        }
-        names
+        settings.push(entry);
+        settings
     }
 
     /// Reports what decides about requests beside the filter's providers and rules.
@@ -169,9 +146,9 @@ impl<'a> Filter<'a> {
                 "the filter has the unknown field `{name}`; correct or remove it, and import again"
             ));
         }
-        for name in self.metadata_headers() {
+        for name in derived_headers(self) {
             findings.notes.push(format!(
-                "Envoy's routes fill the header `{name}` from the JWT; it is reserved but stays \
+                "Envoy fills the header `{name}` from the JWT; it is reserved but stays \
                  empty, so map it to a claim in `authorization.headers`"
             ));
         }
@@ -188,13 +165,8 @@ impl<'a> Filter<'a> {
             if entry.is_same(self.entry) || name.ends_with("router") {
                 continue;
             }
-            let mut settings = self.routes.descendants();
-            for value in &mut settings {
-                *value = route_settings(*value).get(&name);
-            }
-            settings.push(entry);
             let judges_jwts = |it: &Field<'_>| it.mentions("jwt_authn") || it.mentions("http.rbac");
-            if settings.iter().any(judges_jwts) {
+            if self.settings_of(entry).iter().any(judges_jwts) {
                 findings.unknown_guards.push(format!(
                     "the filter `{name}` may decide by the JWT too; write its rules as `allow` \
                      policies, and then remove `route_defaults`"

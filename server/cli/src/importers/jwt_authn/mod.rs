@@ -8,9 +8,12 @@ mod filters;
 mod provider;
 mod requests;
 mod requirement;
+mod rewrites;
 mod route_match;
 mod routes;
 mod rules;
+#[cfg(test)]
+mod surroundings_tests;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -27,6 +30,7 @@ use tollgate_core::text::counted;
 
 use self::filters::Filter;
 use self::requirement::Requirements;
+use self::rewrites::Rewrites;
 use super::Field;
 use crate::output::JsonOutput;
 
@@ -147,11 +151,12 @@ fn convert(filter: &Filter<'_>) -> Result<(Value, Findings), String> {
     let mut findings = Findings::default();
     filter.review_surroundings(&mut findings);
     let mut requirements = Requirements::new(filter.config, &mut findings);
-    let mut reserved = filter.written_headers();
-    let entries = rules::read(filter, &reserved, &mut requirements, &mut findings)?;
+    let rewrites = Rewrites::new(filter);
+    let entries = rules::read(filter, &rewrites, &mut requirements, &mut findings)?;
     let routes = routes::write(&entries, &mut findings);
     let mut sections = requirements.into_sections(&mut findings);
     sections["routes"] = routes.into();
+    let mut reserved = rewrites.from_jwt;
     reserved.retain(|name| sections["authorization"]["headers"].get(name).is_none());
     if !reserved.is_empty() {
         // The key replaces its default.

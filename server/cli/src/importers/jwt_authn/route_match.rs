@@ -7,6 +7,7 @@ use tollgate_core::route::HostPattern;
 
 use super::Field;
 use super::requests::Requests;
+use super::rewrites::Rewrites;
 use super::text_set::TextSet;
 
 const CONVERTED_FIELDS: [&str; 9] = [
@@ -25,9 +26,6 @@ const CONVERTED_FIELDS: [&str; 9] = [
 const ROUTE_ONLY_FIELDS: [&str; 6] =
     ["runtime_fraction", "cookies", "grpc", "tls_context", "dynamic_metadata", "filter_state"];
 
-/// Starts of the names of headers that Envoy sets itself, and that a client could send to Tollgate.
-const ENVOYS_HEADERS: [&str; 3] = ["x-envoy-", "x-forwarded-", "x-request-id"];
-
 /// What a match belongs to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
@@ -42,12 +40,8 @@ pub(super) struct Selector {
     pub(super) exceptions: Vec<Requests>,
 }
 
-/// Reads a `RouteMatch`; `None` if it matches nothing. Envoy overwrites the headers `written`.
-pub(super) fn read(
-    source: Field<'_>,
-    owner: Owner,
-    written: &BTreeSet<String>,
-) -> Option<Selector> {
+/// Reads a `RouteMatch`; `None` if it matches nothing.
+pub(super) fn read(source: Field<'_>, owner: Owner, rewrites: &Rewrites) -> Option<Selector> {
     let unknown = source.others(&[&CONVERTED_FIELDS[..], &ROUTE_ONLY_FIELDS].concat());
     if let Some(name) = unknown.first() {
         // It could widen the match, so even the known conditions say nothing.
@@ -56,16 +50,21 @@ pub(super) fn read(
     let mut conditions = vec![Selector::from(path_condition(source))];
     for header in source.get("headers").repeated() {
         let name = header.get("name").scalar().to_ascii_lowercase();
-        let mut condition = header_condition(&name, header);
-        if written.contains(&name) || ENVOYS_HEADERS.iter().any(|it| name.starts_with(it)) {
-            condition = None;
+        if let Some(doubt) = rewrites.doubt(&name) {
+            let condition = format!("the condition on the header `{name}`, {doubt},");
+            conditions.push(Requests::unknown(condition).into());
+            continue;
         }
         let unknown = || Requests::unknown(format!("the condition on the header `{name}`")).into();
-        conditions.push(condition.unwrap_or_else(unknown));
+        conditions.push(header_condition(&name, header).unwrap_or_else(unknown));
     }
     for parameter in source.get("query_parameters").repeated() {
         let name = parameter.get("name").scalar();
         let unknown = || Requests::unknown(format!("the condition on the parameter `{name}`"));
+        if rewrites.changes_query {
+            conditions.push(unknown().into());
+            continue;
+        }
         conditions.push(query_condition(&name, parameter).unwrap_or_else(|| unknown().into()));
     }
     if owner == Owner::Route
@@ -138,6 +137,9 @@ fn template_regex(template: &str) -> String {
 }
 
 fn header_condition(name: &str, header: Field<'_>) -> Option<Selector> {
+    if !name.starts_with(':') && expects_comma(header) {
+        return None;
+    }
     let is_inverted = header.get("invert_match").boolean() == Some(true);
     let missing_is_empty = header.get("treat_missing_header_as_empty").boolean() == Some(true);
     let modifiers = ["name", "invert_match", "treat_missing_header_as_empty"];
@@ -171,6 +173,17 @@ fn header_condition(name: &str, header: Field<'_>) -> Option<Selector> {
             Some(Selector { requests: Requests::default(), exceptions: vec![matching] })
         }
     }
+}
+
+/// Tollgate joins the lines of a repeated header with commas, and Envoy compares each by itself.
+fn expects_comma(header: Field<'_>) -> bool {
+    for kind in ["exact", "prefix", "suffix", "contains"] {
+        let texts = [header.get("string_match").get(kind), header.get(&format!("{kind}_match"))];
+        if texts.iter().any(|text| text.scalar().contains(',')) {
+            return true;
+        }
+    }
+    false
 }
 
 /// The requests whose header has one of these values.

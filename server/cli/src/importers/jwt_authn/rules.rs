@@ -1,10 +1,9 @@
 //! Reads which requests need which requirement: the filter's rules, and the routes that replace them.
 
-use std::collections::BTreeSet;
-
 use super::filters::{FILTER_NAME, Filter, route_settings};
 use super::requests::Requests;
 use super::requirement::Requirements;
+use super::rewrites::Rewrites;
 use super::route_match::{self, Owner, Selector};
 use super::table::{Access, Entry, Table};
 use super::text_set::TextSet;
@@ -20,8 +19,7 @@ enum Setting {
 
 struct Reader<'a, 'b> {
     filter: &'b Filter<'a>,
-    /// The headers that Envoy overwrites.
-    written: &'b BTreeSet<String>,
+    rewrites: &'b Rewrites,
     requirements: &'b mut Requirements<'a>,
     findings: &'b mut Findings,
 }
@@ -29,11 +27,11 @@ struct Reader<'a, 'b> {
 /// The decisions of a filter, in the order in which Envoy tries them.
 pub(super) fn read<'a>(
     filter: &Filter<'a>,
-    written: &BTreeSet<String>,
+    rewrites: &Rewrites,
     requirements: &mut Requirements<'a>,
     findings: &mut Findings,
 ) -> Result<Vec<Entry>, String> {
-    let mut reader = Reader { filter, written, requirements, findings };
+    let mut reader = Reader { filter, rewrites, requirements, findings };
     let mut table = reader.rules()?;
     if reader.depends_on_routes() {
         table = reader.virtual_hosts(&table)?;
@@ -42,6 +40,11 @@ pub(super) fn read<'a>(
         let mut preflight = Requests { methods: vec!["OPTIONS".to_owned()], ..Requests::default() };
         for name in ["origin", "access-control-request-method"] {
             preflight.headers.extend(TextSet::regex(".+").map(|set| (name.to_owned(), set)));
+            if rewrites.changes(name) {
+                preflight.unconverted = Some(format!(
+                    "the condition on the header `{name}`, which Envoy strips or sets,"
+                ));
+            }
         }
         table.prepend("cors-preflight", &preflight.into(), &table.without_filter())?;
     }
@@ -59,7 +62,7 @@ impl<'a> Reader<'a, '_> {
         for (index, rule) in config.get("rules").repeated().into_iter().enumerate() {
             let id = format!("rule-{}", index + 1);
             let access = self.rule_access(&id, rule);
-            if let Some(selector) = route_match::read(rule.get("match"), Owner::Rule, self.written)
+            if let Some(selector) = route_match::read(rule.get("match"), Owner::Rule, self.rewrites)
             {
                 rules.push((id, selector, access));
             }
@@ -92,8 +95,9 @@ impl<'a> Reader<'a, '_> {
 
     fn depends_on_routes(&self) -> bool {
         let routes = self.filter.routes;
-        let has_setting =
-            |owner: &Field<'_>| self.has_setting(*owner) || self.matches_claims(owner.get("match"));
+        let has_setting = |owner: &Field<'_>| {
+            self.has_setting(*owner) || refuses(*owner) || self.matches_claims(owner.get("match"))
+        };
         routes.is_present()
             && (self.is_off_by_default()
                 || routes.get("vhds").is_present()
@@ -102,8 +106,9 @@ impl<'a> Reader<'a, '_> {
 
     /// A route that only some claims select is a guard too.
     fn matches_claims(&self, conditions: Field<'_>) -> bool {
-        let is_written =
-            |header: &Field<'_>| self.written.contains(&header.get("name").scalar().to_lowercase());
+        let is_written = |header: &Field<'_>| {
+            self.rewrites.from_jwt.contains(&header.get("name").scalar().to_lowercase())
+        };
         conditions.mentions(FILTER_NAME)
             || conditions.get("headers").repeated().iter().any(is_written)
     }
@@ -147,7 +152,7 @@ impl<'a> Reader<'a, '_> {
             if common.as_ref() == Some(&setting) {
                 continue;
             }
-            let selector = route_match::read(route.get("match"), Owner::Route, self.written);
+            let selector = route_match::read(route.get("match"), Owner::Route, self.rewrites);
             let Some(selector) = selector else { continue };
             let mut id = route.get("name").scalar();
             if id.is_empty() {
@@ -168,7 +173,7 @@ impl<'a> Reader<'a, '_> {
     /// The most specific setting counts: the route's, its virtual host's, or that of all routes.
     fn setting(&self, route: Field<'a>, virtual_host: Field<'a>) -> Setting {
         let unconverted = |reason: String| Setting::Fixed(Access::Unconverted(reason));
-        if route.get("direct_response").get("status").number() >= Some(400) {
+        if refuses(route) {
             return Setting::Fixed(Access::Refused);
         }
         let clusters = route.get("route").get("weighted_clusters").get("clusters").repeated();
@@ -225,6 +230,11 @@ impl<'a> Reader<'a, '_> {
             ),
         }
     }
+}
+
+/// Whether Envoy answers the route's requests with an error.
+fn refuses(route: Field<'_>) -> bool {
+    route.get("direct_response").get("status").number() >= Some(400)
 }
 
 fn selects_all(selector: &Selector) -> bool {

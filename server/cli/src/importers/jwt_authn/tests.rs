@@ -4,10 +4,10 @@ use std::fs;
 
 use super::*;
 
-const KEYS: &str = "remote_jwks: {http_uri: {uri: 'https://idp.example/keys'}}";
+pub(super) const KEYS: &str = "remote_jwks: {http_uri: {uri: 'https://idp.example/keys'}}";
 
 /// A filter with the providers `p` and `q`, and these further fields.
-fn filter(fields: &str) -> String {
+pub(super) fn filter(fields: &str) -> String {
     format!(
         "{{providers: {{p: {{issuer: p, audiences: [api], {KEYS}}}, \
          q: {{issuer: q, audiences: [api], from_headers: [{{name: x-q}}], {KEYS}}}}}, {fields}}}"
@@ -15,14 +15,14 @@ fn filter(fields: &str) -> String {
 }
 
 /// A filter that requires the provider `p` with these settings for all requests.
-fn provider(settings: &str) -> String {
+pub(super) fn provider(settings: &str) -> String {
     format!(
         "{{providers: {{p: {{issuer: p, audiences: [api], {settings}}}}}, \
          rules: [{{match: {{prefix: /}}, requires: {{provider_name: p}}}}]}}"
     )
 }
 
-fn manager(filter: &str, more: &str) -> String {
+pub(super) fn manager(filter: &str, more: &str) -> String {
     format!(
         "{{http_filters: [{{name: envoy.filters.http.jwt_authn, typed_config: {filter}}}], {more}}}"
     )
@@ -46,13 +46,13 @@ fn parsed(imported: &Imported) -> Value {
 }
 
 /// The output and the gaps.
-fn convert_text(text: &str) -> (Value, String) {
+pub(super) fn convert_text(text: &str) -> (Value, String) {
     let imported = try_import(text, None, 0).unwrap();
     (parsed(&imported), imported.gaps.join("\n"))
 }
 
 /// The path and `auth` of each route.
-fn routes_of(output: &Value) -> Vec<String> {
+pub(super) fn routes_of(output: &Value) -> Vec<String> {
     let mut routes = Vec::new();
     for route in output["routes"].as_array().unwrap() {
         let [path, auth] = [&route["match"]["path"], &route["auth"]].map(|it| it.as_str().unwrap());
