@@ -11,6 +11,9 @@ const HEADERS: [&str; 3] = ["x-http-method-override", "x-http-method", "x-method
 
 const FIELD: &str = "_method";
 
+/// The query parameter with which Google's APIs take another method.
+const GOOGLE_PARAMETER: &str = "$httpMethod";
+
 /// The encodings of HTML forms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
@@ -78,7 +81,9 @@ pub fn is_header(name: &str) -> bool {
 pub fn in_query(query: &str) -> impl Iterator<Item = Cow<'_, str>> {
     // Each spelling of the name has this letter, or an escape.
     let may_have = query.bytes().any(|byte| matches!(byte, b'h' | b'H' | b'%'));
-    may_have.then(|| values_read_as(query, FIELD)).into_iter().flatten()
+    let for_field = if may_have { query } else { "" };
+    let for_google = if query.contains('$') || query.contains("%24") { query } else { "" };
+    values_read_as(for_field, FIELD).chain(values_read_as(for_google, GOOGLE_PARAMETER))
 }
 
 #[cfg(test)]
@@ -98,6 +103,19 @@ mod tests {
                 "--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\nput\r\n--b--"
             );
             assert_eq!(methods("Multipart/form-data; boundary=b", &body).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn queries_name_their_methods() {
+        for (query, expected) in [
+            ("a=1&_method=put", "put"),
+            ("$httpMethod=PUT&a=1", "PUT"),
+            ("%24httpMethod=PUT", "PUT"),
+            ("$filter=a&httpMethod=PUT", ""),
+            ("", ""),
+        ] {
+            assert_eq!(in_query(query).collect::<String>(), expected, "{query}");
         }
     }
 
