@@ -51,7 +51,7 @@ impl DenialFormats {
         let mut by_id = HashMap::new();
         let mut forms = HashMap::new();
         for (matches, route) in table.routes.iter() {
-            if let Some(form) = ErrorForm::of_route(route) {
+            if let Some(form) = route.error_form() {
                 forms.insert(Arc::clone(&route.id), form);
             }
             let Some(format) = route.errors.as_deref() else { continue };

@@ -12,7 +12,6 @@ use tollgate_core::response::UsageFormat;
 use tollgate_core::route::HeaderLookup;
 
 use crate::header_value::value;
-use crate::route_table::Route;
 
 /// The form in which an API reports errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,14 +53,9 @@ struct OwnError<'a> {
 }
 
 impl ErrorForm {
-    /// The form of the API whose usage the route reads, unless the route has an `error_format`.
-    #[inline]
-    pub(crate) fn of_route(route: &Route) -> Option<Self> {
-        let usage = route.admission.as_ref()?.response.as_ref()?.usage?;
-        if route.errors.is_some() {
-            return None;
-        }
-        Some(match usage {
+    /// The form of the API that reports its usage in this format.
+    pub(crate) const fn of_usage(usage: UsageFormat) -> Self {
+        match usage {
             UsageFormat::OpenAiChat
             | UsageFormat::OpenAiResponses
             | UsageFormat::OpenAiEmbeddings => Self::OpenAi,
@@ -69,15 +63,7 @@ impl ErrorForm {
             UsageFormat::Gemini | UsageFormat::GeminiEmbeddings => Self::Google,
             UsageFormat::GeminiInteractions => Self::GeminiInteractions,
             UsageFormat::Bedrock => Self::Bedrock,
-        })
-    }
-
-    /// The form for a request on this route.
-    pub(crate) fn of(route: &Route, method: &str, headers: &dyn HeaderLookup) -> Option<Self> {
-        if route.errors.is_some() {
-            return None;
         }
-        Self::of_route(route).or_else(|| Self::of_request(method, headers))
     }
 
     /// No setting marks a route for MCP, but its clients' messages can be told by their headers.

@@ -102,7 +102,7 @@ impl<D: Decide> Edge<D> {
             None => {
                 let result = self.run_route(ctx, parts, exchange).await;
                 result.map_err(|error| EdgeError {
-                    form: error.form.or(ErrorForm::of_route(ctx.route)),
+                    form: error.form.or(ctx.route.error_form()),
                     ..error
                 })
             }
@@ -273,7 +273,11 @@ fn check_request(ctx: &RoutedRequest<'_>, headers: &HeaderMap) -> Result<(), Edg
 }
 
 fn error_form(ctx: &RoutedRequest<'_>, headers: &HeaderMap) -> Option<ErrorForm> {
-    ErrorForm::of(ctx.route, ctx.method.as_str(), &HeaderLines(headers))
+    if ctx.route.errors.is_some() {
+        return None;
+    }
+    let of_request = || ErrorForm::of_request(ctx.method.as_str(), &HeaderLines(headers));
+    ctx.route.error_form().or_else(of_request)
 }
 
 /// Gives the error of a request that is not forwarded the form that its client reads.

@@ -156,7 +156,14 @@ impl Route {
             || self.errors.is_some()
             || self.compression.is_some()
             || !self.always_headers.is_empty()
-            || ErrorForm::of_route(self).is_some()
+            || self.error_form().is_some()
+    }
+
+    /// The form of the API whose usage the route reads, unless the route has an `error_format`.
+    #[inline]
+    pub(crate) fn error_form(&self) -> Option<ErrorForm> {
+        let usage = self.admission.as_ref()?.response.as_ref()?.usage?;
+        if self.errors.is_some() { None } else { Some(ErrorForm::of_usage(usage)) }
     }
 
     /// Whether the route can replace the body of an upstream's response.

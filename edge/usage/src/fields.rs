@@ -2,9 +2,9 @@
 //!
 //! Only whole pointers match, so a `usage` inside tool input or metadata never counts.
 
-use tollgate_core::response::UsageFormat;
+pub(crate) mod bedrock;
 
-use crate::bedrock;
+use tollgate_core::response::UsageFormat;
 
 /// A model's name is cut to this length, because it reaches logs and expressions.
 const MODEL_BYTES_MAX: usize = 128;

@@ -4,8 +4,8 @@
 
 use tollgate_core::response::{Output, ResponseSummary, Usage, UsageFormat};
 
-use crate::bedrock;
 use crate::document::{Document, ExtraIterations};
+use crate::fields::bedrock;
 use crate::fields::{
     BYTES_PER_TOKEN, Count, Counts, Field, add_choice, has_any, max_counts, parse_model,
 };

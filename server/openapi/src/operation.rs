@@ -10,7 +10,6 @@ use crate::node::Node;
 use crate::note_once;
 use crate::options::{Options, Settings};
 use crate::origin::Origin;
-use crate::parameters::Constraint;
 use crate::security::Demand;
 use crate::server::Server;
 use crate::target::{Target, spanning_segments};
@@ -54,6 +53,15 @@ const SWAGGER_KEYS: Keys = Keys {
     operation: "tags summary description externalDocs operationId consumes produces parameters \
                 responses schemes deprecated security",
 };
+
+/// What a parameter demands of its values.
+#[derive(Clone, PartialEq)]
+pub(crate) enum Constraint {
+    /// A route's `path` has this kind for values that the parameter accepts.
+    Kind(&'static str),
+    /// No route can check these keywords.
+    Other(Node),
+}
 
 #[derive(Clone)]
 pub(crate) struct Operation {

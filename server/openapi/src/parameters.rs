@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::document::Document;
 use crate::node::Node;
-use crate::operation::Operation;
+use crate::operation::{Constraint, Operation};
 use crate::segment::{Segment, Values};
 use crate::target::{Target, parameter_name};
 
@@ -34,15 +34,6 @@ const ASSERTIONS: [&str; 14] = [
     "not",
     "if",
 ];
-
-/// What a parameter demands of its values.
-#[derive(Clone, PartialEq)]
-pub(crate) enum Constraint {
-    /// A route's `path` has this kind for values that the parameter accepts.
-    Kind(&'static str),
-    /// No route can check these keywords.
-    Other(Node),
-}
 
 /// The constraints of the operation's path parameters, by their names in its route.
 pub(crate) fn read(

@@ -1,8 +1,6 @@
-//! Reads the answers of Amazon Bedrock's `Converse` and `InvokeModel`, and of their streams.
+//! Reads the binary streams of Amazon Bedrock's `Converse` and `InvokeModel`.
 
 mod chunk;
-mod fields;
 mod frames;
 
-pub(crate) use self::fields::{HEADERS, field};
 pub(crate) use self::frames::FrameStream;

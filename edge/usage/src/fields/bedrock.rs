@@ -3,7 +3,7 @@
 //! `Converse` has one form for all models, after botocore's `bedrock-runtime`. `InvokeModel` passes
 //! on the model's own JSON. Bedrock then puts its counts into headers, or into a stream's last event.
 
-use crate::fields::{Count, Field, anthropic, chat, in_element};
+use super::{Count, Field, anthropic, chat, in_element};
 
 /// The counts of an `InvokeModel` that is not streamed.
 pub(crate) const HEADERS: [(&str, Count); 4] = [
