@@ -11,7 +11,7 @@ use crate::Algorithm;
 pub struct AlgorithmMismatch {
     listed: Vec<Algorithm>,
     supported: Vec<Algorithm>,
-    /// It may be the key that was meant.
+    /// An ignored key of the set, which may be the one that the operator meant to use.
     skipped: Option<SkippedKey>,
 }
 

@@ -43,7 +43,7 @@ pub(crate) struct Route {
     pub(crate) shortfall: Option<String>,
     /// The hand-written `limits` of the routes whose requests this one takes.
     pub(crate) limits: Vec<Node>,
-    /// Their hand-written `allow_from`.
+    /// The hand-written `allow_from` of the routes whose requests this one takes.
     pub(crate) allow_from: Option<Node>,
 }
 

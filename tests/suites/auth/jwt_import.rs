@@ -27,7 +27,7 @@ const FILES_PER_ENVOY: usize = 100;
 
 const FAULTS_SHOWN: usize = 20;
 
-/// What Tollgate did with a call that it denied.
+/// The route and reason of Tollgate's denial of a call.
 struct Denial {
     route: String,
     reason: String,

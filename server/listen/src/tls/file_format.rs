@@ -28,7 +28,7 @@ pub enum Expected {
     PublicKey,
 }
 
-/// What a file or one of its PEM blocks holds.
+/// The kind of object in a file or in one of its PEM blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Content {
     Certificate,

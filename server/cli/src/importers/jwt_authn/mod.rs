@@ -58,7 +58,7 @@ pub(crate) struct Imported {
     pub(crate) gaps: Vec<String>,
 }
 
-/// What a conversion has to tell the user.
+/// The notes and warnings of a conversion.
 #[derive(Default)]
 struct Findings {
     notes: Vec<String>,

@@ -57,7 +57,7 @@ pub(super) enum Location {
 
 #[derive(Clone, Debug)]
 pub(super) struct Provider {
-    /// Its name in the output.
+    /// The provider's name in the output.
     pub(super) name: String,
     /// Empty for any issuer.
     pub(super) issuer: String,

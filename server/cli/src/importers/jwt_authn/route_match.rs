@@ -26,7 +26,7 @@ const CONVERTED_FIELDS: [&str; 9] = [
 const ROUTE_ONLY_FIELDS: [&str; 6] =
     ["runtime_fraction", "cookies", "grpc", "tls_context", "dynamic_metadata", "filter_state"];
 
-/// What a match belongs to.
+/// The kind of entry in Envoy's file that has the match.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     Rule,

@@ -8,7 +8,7 @@ use super::provider::Provider;
 /// A requirement. Providers are indices of a list that its owner keeps.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tree {
-    /// It holds for every request.
+    /// A requirement that every request meets.
     Open,
     Provider(usize),
     Any {
